@@ -40,7 +40,7 @@ type link struct {
 	frames  *wire10.Reader
 	decoder wire10.Decoder
 
-	wake    chan struct{} // for the writer
+	wake    chan struct{} // wakes the writer
 	done    chan struct{} // closed when err is set
 	running sync.WaitGroup
 

@@ -25,33 +25,33 @@ const (
 	// deadPeerTimeout is how long sent data may stay unacknowledged, and how long an idle
 	// connection to a dead peer stays open.
 	deadPeerTimeout = 10 * time.Second
-	// acceptPause is how long no client is let in after one could not be.
+	// acceptPause is the delay after a failed Accept.
 	acceptPause = 100 * time.Millisecond
 )
 
-// Config is what a Balancer works with.
+// Config configures a Balancer.
 type Config struct {
 	Nodes  []string // host:port; names are resolved with each connection
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
-	Most   int          // connections at the same time: 50,000
-	Logger *slog.Logger // slog.Default()
+	Most   int          // maximum number of concurrent connections; defaults to 50,000
+	Logger *slog.Logger // defaults to slog.Default()
 }
 
-// Balancer hands each connection to the node that has the fewest.
+// Balancer forwards each connection to the node with the fewest connections.
 type Balancer struct {
 	cfg   Config
-	slots chan struct{} // one for each connection
+	slots chan struct{} // holds one token per open connection
 	mu    sync.Mutex
 	nodes []node
 }
 
 type node struct {
 	address string
-	open    int       // connections
-	retryAt time.Time // not tried before, if another can be
+	open    int       // number of open connections
+	retryAt time.Time // until this time, other nodes are preferred
 }
 
-// New makes a Balancer.
+// New returns a Balancer.
 func New(cfg Config) (*Balancer, error) {
 	if len(cfg.Nodes) == 0 {
 		return nil, errors.New("balance: no nodes to forward connections to; list them with --nodes")
@@ -69,8 +69,8 @@ func New(cfg Config) (*Balancer, error) {
 	return b, nil
 }
 
-// Run serves a listener until ctx ends. It returns when the last connection has ended.
-// Beyond Config.Most clients wait until others go.
+// Run serves a listener until ctx ends, and returns when the last connection has closed. While Config.Most connections
+// are open, new clients wait.
 func (b *Balancer) Run(ctx context.Context, ln net.Listener) error {
 	var open sync.WaitGroup
 	defer open.Wait()
@@ -89,7 +89,7 @@ func (b *Balancer) Run(ctx context.Context, ln net.Listener) error {
 			return nil
 		case errors.Is(err, net.ErrClosed):
 			return fmt.Errorf("accept on %s: %w", ln.Addr(), err)
-		case err != nil: // out of file descriptors, perhaps: those who are here go on
+		case err != nil: // possibly out of file descriptors; keep serving the open connections
 			<-b.slots
 			b.cfg.Logger.Warn("cannot accept a client connection", "error", err)
 			select {
@@ -125,7 +125,7 @@ func (b *Balancer) serve(ctx context.Context, client net.Conn) {
 	both.Wait()
 }
 
-// dial reaches a node: the one with the fewest connections, else the next.
+// dial connects to a node, trying those with the fewest connections first.
 func (b *Balancer) dial(ctx context.Context) (net.Conn, int, error) {
 	var errs []error
 	tried := make([]bool, len(b.nodes))
@@ -142,8 +142,7 @@ func (b *Balancer) dial(ctx context.Context) (net.Conn, int, error) {
 	return nil, 0, errors.Join(errs...)
 }
 
-// choose picks among the nodes that were not tried, and counts one connection more
-// for it. One that rests is taken when all others were tried.
+// choose picks an untried node and increments its connection count. A node that failed recently is picked last.
 func (b *Balancer) choose(tried []bool) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -175,19 +174,19 @@ func (b *Balancer) ended(i int) {
 	b.nodes[i].open--
 }
 
-// forward copies one direction and passes its end on; the other may go on.
+// forward copies one direction and propagates EOF. The other direction stays open.
 func forward(to, from net.Conn) {
 	_, err := io.Copy(to, from)
 	if half, ok := to.(interface{ CloseWrite() error }); ok && err == nil {
 		err = half.CloseWrite()
 	}
-	if err != nil { // whoever is left learns it from its own side
+	if err != nil { // the remaining peer sees the failure on its own connection
 		to.Close()
 		from.Close()
 	}
 }
 
-// ForEach makes the addresses of the nodes' port.
+// ForEach returns host:port for each node.
 func ForEach(nodes []string, port string) []string {
 	addresses := make([]string, len(nodes))
 	for i, host := range nodes {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// echo is a node that says its name, then repeats what it hears until it hears the end.
+// echo starts a fake node that sends its name and then echoes its input until EOF.
 func echo(t *testing.T, name string) net.Listener {
 	t.Helper()
 	ln := listen(t)
@@ -40,7 +40,7 @@ func listen(t *testing.T) net.Listener {
 	return ln
 }
 
-// balancer runs one and returns its address.
+// balancer starts a Balancer and returns its address.
 func balancer(t *testing.T, nodes ...net.Listener) string {
 	t.Helper()
 	cfg := Config{}
@@ -64,7 +64,7 @@ func balancer(t *testing.T, nodes ...net.Listener) string {
 	return ln.Addr().String()
 }
 
-// connect returns an open connection and the name of its node, of one letter.
+// connect returns an open connection and the one-letter name of its node.
 func connect(t *testing.T, address string) (net.Conn, string) {
 	t.Helper()
 	c, err := net.Dial("tcp", address)

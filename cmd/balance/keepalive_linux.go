@@ -13,7 +13,7 @@ func detectDeadPeer(c net.Conn) {
 	if !ok {
 		return
 	}
-	// What cannot be set stays as the system has it: the connection ends later.
+	// If an option cannot be set, the system default applies, and a dead peer is only detected later.
 	_ = t.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: deadPeerTimeout / 2, Interval: time.Second, Count: int(deadPeerTimeout / 2 / time.Second)})
 	if raw, err := t.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) {

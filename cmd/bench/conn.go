@@ -103,7 +103,7 @@ func (c *conn) parse(f wire.Frame) (wire.Method, error) {
 		_ = c.send(0, &wire.ConnectionCloseOk{}) // the broker's reason matters more than a failed reply
 		return nil, &closeError{"connection", m.ReplyCode, m.ReplyText}
 	case *wire.ChannelClose:
-		_ = c.send(channelID, &wire.ChannelCloseOk{}) // as above
+		_ = c.send(channelID, &wire.ChannelCloseOk{}) // the broker's reason matters more than a failed reply
 		return nil, &closeError{"channel", m.ReplyCode, m.ReplyText}
 	case *wire.ConnectionCloseOk:
 		return nil, errClosed

@@ -7,16 +7,15 @@ import (
 	"sync"
 )
 
-// rabbitmqKeys are those that RabbitMQ 3.10 to 4.3 and the plugins that come with it
-// know, one a line; $ stands for a word of the operator's.
+// rabbitmqKeys lists the keys of RabbitMQ 3.10 to 4.3 and its bundled plugins, one per line. $ matches any word.
 //
 //go:embed rabbitmq.keys
 var rabbitmqKeys string
 
-// RabbitMQ are the patterns of RabbitMQ's keys, in lexical order.
+// RabbitMQ returns the patterns of RabbitMQ's configuration keys, in lexical order.
 var RabbitMQ = sync.OnceValue(func() []string { return strings.Fields(rabbitmqKeys) })
 
-// Matches tells whether a key is one of a pattern's, whose $ stands for any word.
+// Matches reports whether key matches pattern, in which $ stands for any word.
 func Matches(pattern, key string) bool {
 	if fixed, _, _ := strings.Cut(pattern, "$"); !strings.HasPrefix(key, fixed) { // rejects most keys without allocating
 		return false
@@ -29,12 +28,12 @@ func Matches(pattern, key string) bool {
 	})
 }
 
-// Known tells whether a key is one of RabbitMQ's.
+// Known reports whether RabbitMQ knows the key.
 func Known(key string) bool {
 	return slices.ContainsFunc(RabbitMQ(), func(p string) bool { return Matches(p, key) })
 }
 
-// Nearest is the pattern that a key was perhaps meant to be; "" if none is near.
+// Nearest returns the pattern closest to a misspelled key, or "" if none is close.
 func Nearest(key string, patterns []string) (nearest string) {
 	words := Words(key)
 	best := max(2, len(key)/6) + 1
@@ -46,7 +45,7 @@ func Nearest(key string, patterns []string) (nearest string) {
 	return nearest
 }
 
-// like puts words in the places that a pattern leaves open.
+// like fills the wildcards of a pattern with the corresponding words.
 func like(pattern string, words []string) string {
 	if !strings.Contains(pattern, "$") {
 		return pattern
@@ -60,8 +59,7 @@ func like(pattern string, words []string) string {
 	return strings.Join(want, ".")
 }
 
-// distance counts the letters to add, drop or change from a to b; where there are limit
-// or more it says limit.
+// distance returns the edit distance between a and b, capped at limit.
 func distance(a, b string, limit int) int {
 	if len(a)-len(b) >= limit || len(b)-len(a) >= limit || len(a) > maxKey {
 		return limit
@@ -85,5 +83,5 @@ func distance(a, b string, limit int) int {
 	return min(row[len(b)], limit)
 }
 
-// maxKey bounds the keys that others are likened to: RabbitMQ's have 70 letters at most.
+// maxKey is the longest key for which a correction is suggested. RabbitMQ's keys have at most 70 characters.
 const maxKey = 256

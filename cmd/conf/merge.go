@@ -7,23 +7,22 @@ import (
 	"strings"
 )
 
-// Sources are what a file may speak of besides itself.
+// Sources gives access to the files and environment variables that a configuration file can refer to.
 type Sources struct {
 	Read        func(file string) ([]byte, error)
-	Glob        func(pattern string) ([]string, error) // in lexical order
+	Glob        func(pattern string) ([]string, error) // returns matches in lexical order
 	Environment func(name string) (string, bool)
 	Variables   func() []string // the environment as NAME=value; nil if it cannot be listed
 }
 
 const (
-	maxDepth = 16      // of includes, and of values within values
-	maxValue = 1 << 20 // bytes of a value
-	maxUsed  = 1 << 10 // values that one value refers to, through others too
+	maxDepth = 16      // nesting depth of includes and of $(...) references
+	maxValue = 1 << 20 // size of one value in bytes
+	maxUsed  = 1 << 10 // direct and indirect references from one value
 )
 
-// Merge reads files, the later ones winning over the earlier ones, with what they include
-// and what their values refer to. A setting keeps the place where it stands. What is wrong
-// is joined; the rest is returned all the same.
+// Merge reads files, follows includes and expands references. Later files override earlier ones, and each setting
+// records its file and line. Merge returns the valid settings together with the joined errors of the invalid ones.
 func Merge(files []string, from Sources) ([]Setting, error) {
 	m := merger{from: from, at: make(map[string]int), reading: make(map[string]bool)}
 	for _, file := range files {
@@ -47,9 +46,9 @@ func Merge(files []string, from Sources) ([]Setting, error) {
 type merger struct {
 	from     Sources
 	settings []Setting
-	at       map[string]int  // by key
-	expanded []string        // values, as settings still has those that were written
-	used     int             // values that the one at hand refers to
+	at       map[string]int  // index into settings, by key
+	expanded []string        // the expanded values; settings holds the original text
+	used     int             // references followed while expanding the current value
 	reading  map[string]bool // the current file and the files that include it
 	errs     []error
 }
@@ -99,7 +98,7 @@ func Literal(file string) string {
 	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(file)
 }
 
-// beside is name as seen from a file.
+// beside resolves name relative to the directory of file.
 func beside(file, name string) string {
 	if path.IsAbs(name) {
 		return name
@@ -107,7 +106,7 @@ func beside(file, name string) string {
 	return path.Join(path.Dir(file), name)
 }
 
-// expand puts in what $(...) stands for.
+// expand replaces the $(...) references in a value.
 func (m *merger) expand(s Setting, depth int) (string, error) {
 	value, file := s.Value, s.File
 	if name, ok := strings.CutPrefix(value, "$(<"); ok && strings.HasSuffix(name, ")") {
@@ -139,7 +138,7 @@ func (m *merger) expand(s Setting, depth int) (string, error) {
 	}
 }
 
-// lookup: a key that is set wins over the environment, as in RabbitMQ.
+// lookup resolves a reference. A configuration key takes precedence over an environment variable, as in RabbitMQ.
 func (m *merger) lookup(name string, depth int) (string, error) {
 	if i, ok := m.at[name]; ok {
 		return m.expand(m.settings[i], depth+1)

@@ -9,17 +9,17 @@ import (
 	"github.com/warrenmq/warren/broker/tlsfiles"
 )
 
-// Setting is a line of a file.
+// Setting is one line of a configuration file.
 type Setting struct {
-	Key   string // as it is written: a dot within a word is "\."
+	Key   string // as written, with a dot inside a word escaped as "\."
 	Value string
-	File  string // or what else said it, which has no lines
+	File  string // the file name, or the name of a source without line numbers
 	Line  int
-	// Include is the pattern of other files that the line stands for; it has no key then.
+	// Include is the glob pattern of an include line, which has no key.
 	Include string
 }
 
-// Place is where the setting stands.
+// Place returns the setting's source and line number.
 func (s Setting) Place() string {
 	if s.Line == 0 {
 		return s.File
@@ -27,7 +27,7 @@ func (s Setting) Place() string {
 	return fmt.Sprintf("%s:%d", s.File, s.Line)
 }
 
-// Error is what is wrong with a line.
+// Error describes an invalid line.
 type Error struct {
 	File string
 	Line int
@@ -36,7 +36,7 @@ type Error struct {
 
 func (e *Error) Error() string { return fmt.Sprintf("%s:%d: %v", e.File, e.Line, e.Err) }
 
-// Unwrap is the error without its place.
+// Unwrap returns the error without its location.
 func (e *Error) Unwrap() error { return e.Err }
 
 var (
@@ -64,8 +64,7 @@ func ValueInFile(key string, file []byte) string {
 	return string(tlsfiles.DecodeText(file))
 }
 
-// Parse reads a file. It returns the settings that are right and, joined, an *Error for
-// each line that is not.
+// Parse returns the valid settings of a file, and one joined *Error for each invalid line.
 func Parse(file string, text []byte) ([]Setting, error) {
 	var settings []Setting
 	var errs []error
@@ -87,7 +86,7 @@ func Parse(file string, text []byte) ([]Setting, error) {
 	return settings, errors.Join(errs...)
 }
 
-// cutLine cuts off a line, or as many as its value has.
+// cutLine splits off the first line, including all lines of a multi-line value.
 func cutLine(text string) (line, rest string) {
 	line, rest, _ = strings.Cut(text, "\n")
 	key, value, ok := strings.Cut(line, "=")
@@ -103,7 +102,7 @@ func cutLine(text string) (line, rest string) {
 	return strings.TrimSuffix(text[:len(text)-len(rest)], "\n"), rest
 }
 
-// parseLine reads one; ok is false where nothing stands.
+// parseLine parses one line. ok is false if it is blank or a comment.
 func parseLine(line string) (s Setting, ok bool, err error) {
 	line = strings.Trim(line, blank)
 	if line == "" || line[0] == '#' {
@@ -132,7 +131,7 @@ func parseLine(line string) (s Setting, ok bool, err error) {
 	return s, true, nil
 }
 
-// included is the pattern of an include line.
+// included returns the pattern of an include line.
 func included(line string) (pattern string, found bool) {
 	rest, ok := strings.CutPrefix(line, "include")
 	if !ok || (rest != "" && rest[0] != ' ' && rest[0] != '\t') || strings.HasPrefix(strings.TrimLeft(rest, " \t"), "=") {
@@ -170,7 +169,7 @@ func parseValue(text string) (string, error) {
 	return value, nil
 }
 
-// isKey: words with dots between them.
+// isKey reports whether s consists of words separated by dots.
 func isKey(s string) bool {
 	for _, word := range Words(s) {
 		if word == "" || strings.Trim(word, keyCharacters) != "" {
@@ -182,7 +181,7 @@ func isKey(s string) bool {
 
 const keyCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."
 
-// Words are those of a key; a dot that was escaped belongs to its word.
+// Words splits a key at its unescaped dots.
 func Words(key string) []string {
 	var words []string
 	var word strings.Builder
@@ -201,7 +200,7 @@ func Words(key string) []string {
 	return append(words, word.String())
 }
 
-// shorten keeps an error to a line.
+// shorten truncates s for use in a one-line error.
 func shorten(s string) string {
 	if len(s) > 60 {
 		return strings.ToValidUTF8(s[:60], "") + "..."
@@ -209,7 +208,7 @@ func shorten(s string) string {
 	return s
 }
 
-// Format writes a setting as Parse reads it.
+// Format returns a setting in the syntax that Parse accepts.
 func Format(key, value string) string {
 	plain := value != "" && !strings.Contains(value, "#") && strings.Trim(value, blank) == value && value[0] != '\''
 	switch {

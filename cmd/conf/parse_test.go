@@ -63,7 +63,7 @@ func TestWrongLinesAreNamed(t *testing.T) {
 	}
 }
 
-// disk is files and an environment.
+// disk is a fake file system and environment.
 type disk struct{ files, environment map[string]string }
 
 func (d disk) sources() Sources {

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 )
 
-// backends is who knows clients.
+// backends returns the settings of the authentication backends.
 func (s *Settings) backends() []Setting {
 	a := &s.Node.Auth
 	return []Setting{
@@ -67,7 +67,7 @@ func unverified(to *bool) *value[bool] {
 	return oneOf(to, choice[bool]{"verify_peer", false}, choice[bool]{"verify_none", true})
 }
 
-// backendNames are RabbitMQ's short ones; the names of its modules are read, too.
+// backendNames holds RabbitMQ's short backend names. Its module names are also accepted.
 var backendNames = map[string]node.Backend{"internal": node.Internal, "oauth2": node.OAuth2, "oauth": node.OAuth2, "http": node.HTTP, "ldap": node.LDAP, "cache": node.Cached}
 
 func backend(name string) (node.Backend, error) {
@@ -78,7 +78,7 @@ func backend(name string) (node.Backend, error) {
 	return b, nil
 }
 
-// step reads one backend, or two: who authenticates and who authorizes.
+// step parses one backend, or a pair of an authentication and an authorization backend.
 func step(s string) (node.Step, error) {
 	authn, authz, two := strings.Cut(s, ":")
 	if !two {
@@ -103,8 +103,7 @@ func steps(s string) (list []node.Step, err error) {
 	return list, nil
 }
 
-// either makes one text of a backend's two keys, or the one for both. If one is said alone, it
-// is both, as in RabbitMQ.
+// either combines a backend's authn and authz keys. A backend given for only one role has both, as in RabbitMQ.
 func either(found []conf.Setting) string {
 	authn, authz := "", ""
 	for _, s := range found {
@@ -126,7 +125,7 @@ func either(found []conf.Setting) string {
 	return authn + ":" + authz
 }
 
-// chain reads what is in a folder auth_backends, each with its number.
+// chain combines the numbered auth_backends keys into one list.
 func chain(found []conf.Setting) string {
 	var numbers []string
 	places := make(map[string][]conf.Setting)

@@ -32,7 +32,7 @@ func (s *Settings) locate() error {
 	return nil
 }
 
-// complete fills in what else follows from other settings.
+// complete fills in the values that are derived from other settings.
 func (s *Settings) complete(from conf.Sources) error {
 	c := &s.Node
 	s.warnOfVolume(from)
@@ -69,10 +69,10 @@ func (s *Settings) complete(from conf.Sources) error {
 	return nil
 }
 
-// HostName is this machine's name without its domain.
+// HostName returns this machine's name without its domain.
 func HostName() (string, error) { return control.HostName() }
 
-// placeLog says where the log's file is, if there shall be one.
+// placeLog sets the path of the log file, if file logging is enabled.
 func (s *Settings) placeLog() {
 	name := s.logFile
 	switch {
@@ -87,7 +87,7 @@ func (s *Settings) placeLog() {
 	s.log.File.Name = name
 }
 
-// OpenLogs opens the log. It goes to out or errors, if to a console.
+// OpenLogs opens the log outputs. Console output goes to out or errors, as configured.
 func (s *Settings) OpenLogs(out, errors io.Writer) (*logs.Logs, error) {
 	cfg := s.log
 	switch {
@@ -102,7 +102,7 @@ func (s *Settings) OpenLogs(out, errors io.Writer) (*logs.Logs, error) {
 	return logs.Open(cfg)
 }
 
-// reachSyslog completes how the syslog server is spoken to, if there is one.
+// reachSyslog completes the syslog transport settings, if syslog is enabled.
 func (s *Settings) reachSyslog(to *logs.Syslog) (err error) {
 	to.Network = s.syslogTransport
 	switch {
@@ -117,7 +117,7 @@ func (s *Settings) reachSyslog(to *logs.Syslog) (err error) {
 	return nil
 }
 
-// passwordRule completes what new passwords must be like.
+// passwordRule completes the validator for new passwords.
 func (s *Settings) passwordRule() (err error) {
 	rule := &s.Node.Auth.Passwords
 	switch {

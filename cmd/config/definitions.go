@@ -19,7 +19,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 )
 
-// first is what a cluster begins with.
+// first returns the settings for the initial definitions of a cluster.
 func (s *Settings) first() []Setting {
 	f, t := &s.Node.First, &s.definitionsTLS
 	return []Setting{
@@ -54,11 +54,11 @@ func (s *Settings) first() []Setting {
 }
 
 const (
-	maxDefinitions    = 256 << 20 // bytes of a document
+	maxDefinitions    = 256 << 20 // maximum size of a definitions document in bytes
 	definitionTimeout = time.Minute
 )
 
-// readDefinitions reads a file, the files of a folder in their order, or an address.
+// readDefinitions returns a loader for a file, a directory (in file name order) or a URL.
 func readDefinitions(where string, over tlsfiles.Client, from conf.Sources) func(context.Context) ([]node.Definitions, error) {
 	return func(ctx context.Context) (files []node.Definitions, err error) {
 		if isURL(where) {
@@ -132,7 +132,7 @@ func startsAnObject(text []byte) bool {
 	return false
 }
 
-// bare is an address without what only its server should know.
+// bare returns a URL without the parts that may be secret.
 func bare(address string) string {
 	u, err := url.Parse(address)
 	if err != nil {

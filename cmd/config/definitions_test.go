@@ -50,7 +50,7 @@ func TestDefinitionsComeFromFilesFoldersAndAddresses(t *testing.T) {
 	}
 }
 
-// Definitions say who may come in: their server has to be the right one, unless somebody lets any be.
+// Definitions grant access, so the server's certificate is verified unless verification is turned off.
 func TestDefinitionsComeFromAServerThatIsTrusted(t *testing.T) {
 	ca, dir := tlstest.NewCA(t), t.TempDir()
 	files := tlsfiles.Files{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem"), CA: filepath.Join(dir, "ca.pem"), ClientCerts: tlsfiles.RequireClientCerts}
@@ -71,7 +71,7 @@ func TestDefinitionsComeFromAServerThatIsTrusted(t *testing.T) {
 		{pair, ""},
 		{slices.Concat(pair, []string{"definitions.tls.verify = verify_none"}), "{}"},
 		{slices.Concat(pair, []string{"definitions.tls.cacertfile = " + files.CA}), "{}"},
-		{[]string{pair[0], "definitions.tls.verify = verify_none"}, ""}, // it wants a certificate
+		{[]string{pair[0], "definitions.tls.verify = verify_none"}, ""}, // the server requires a client certificate
 	} {
 		s, err := with(c.lines...).load()
 		if err != nil {

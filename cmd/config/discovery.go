@@ -8,11 +8,11 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
-// namedInFiles are the values of cluster_formation.peer_discovery_backend with which a file itself
-// names the cluster's nodes, and so counts them.
+// namedInFiles lists the peer discovery backends for which the configuration names all nodes, which also gives their
+// number.
 const namedInFiles = "classic_config classic config rabbit_peer_discovery_classic_config"
 
-// discovery is the line that leaves it to others to name the nodes; without a key there is none.
+// discovery returns the line that selects an external peer discovery backend. Its key is empty if there is none.
 func discovery(settings []conf.Setting) (asked conf.Setting) {
 	for _, line := range settings {
 		switch line.Key {
@@ -27,15 +27,15 @@ func discovery(settings []conf.Setting) (asked conf.Setting) {
 	return asked
 }
 
-// inKubernetes are the values with which pods find each other: by the name of their headless service, as they do
-// here, not by what Kubernetes says of them.
+// inKubernetes lists the names of the Kubernetes backend. Warren finds pods through the headless service's DNS name,
+// not through the Kubernetes API.
 const inKubernetes = "k8s kubernetes rabbit_peer_discovery_k8s"
 
 func (s *Settings) findsPods() bool {
 	return slices.Contains(strings.Fields(inKubernetes), s.discovery.Value)
 }
 
-// discovers refuses discovery that would leave each node with a cluster of its own, or waiting for ever.
+// discovers rejects discovery settings with which each node would form its own cluster or wait forever.
 func (s *Settings) discovers() error {
 	var lacks string
 	switch {
@@ -51,8 +51,8 @@ func (s *Settings) discovers() error {
 	return fmt.Errorf("%s: %s = %s needs %s", s.discovery.Place(), s.discovery.Key, s.discovery.Value, lacks)
 }
 
-// joins lets a node that knows of others, and not how many begin a cluster, only ever join theirs: one
-// that cannot reach them at its start would begin a cluster of its own, and stay apart.
+// joins forbids a node with seeds but no expected cluster size to bootstrap. Otherwise it would form a separate cluster
+// if the seeds were unreachable at startup.
 func (s *Settings) joins() {
 	if len(s.Node.Seeds) > 0 && !s.isSet("expect") {
 		s.Node.Expect = 0

@@ -10,10 +10,10 @@ import (
 	"github.com/warrenmq/warren/cmd/encrypted"
 )
 
-// decoderKeys is the folder of keys that say what RabbitMQ is told in advanced.config under this name.
+// decoderKeys is the prefix of the keys that replace RabbitMQ's advanced.config section of the same name.
 const decoderKeys = "config_entry_decoder."
 
-// decoder is how encrypted values are read.
+// decoder returns the settings for decrypting values.
 func (s *Settings) decoder() []Setting {
 	k := &s.key
 	return []Setting{
@@ -28,7 +28,7 @@ func (s *Settings) decoder() []Setting {
 	}
 }
 
-// nameOf reads one of more names than the help has room for beside a flag.
+// nameOf parses one of a list of names that is too long to show in a flag's help.
 func nameOf(to *string, names []string) *value[string] {
 	choices := make([]choice[string], len(names))
 	for i, name := range names {
@@ -39,7 +39,7 @@ func nameOf(to *string, names []string) *value[string] {
 	return v
 }
 
-// rows parts the table into what must be known before a value of a file can be read, and the rest.
+// rows splits the table into the decoder settings, which must be loaded first, and the rest.
 func (s *Settings) rows() (decoder, rest table) {
 	for _, row := range s.table {
 		if strings.HasPrefix(row.Key(), decoderKeys) {
@@ -51,8 +51,8 @@ func (s *Settings) rows() (decoder, rest table) {
 	return decoder, rest
 }
 
-// decrypt returns the lines with their values in the clear, without those that cannot be read.
-// A key that has no effect in Warren needs no passphrase.
+// decrypt returns the lines with their values decrypted, omitting those that fail. A key that has no effect in Warren
+// needs no passphrase.
 func (s *Settings) decrypt(lines []conf.Setting) (readable []conf.Setting, err error) {
 	for _, line := range lines {
 		if strings.HasPrefix(line.Value, encrypted.Prefix) && s.conceal(line.Key) {
@@ -78,7 +78,7 @@ func (s *Settings) decryptLine(line conf.Setting) (encrypted.Term, error) {
 	return s.key.Decrypt(line.Value)
 }
 
-// conceal makes secrets of the settings that a key speaks of, and says whether there are any.
+// conceal marks the settings that use key as secret, and reports whether there are any.
 func (s *Settings) conceal(key string) (some bool) {
 	for _, row := range s.table {
 		if row.reads(key) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// By encrypt_conf_value of RabbitMQ 4.2.5, with the passphrase "pass".
+// These values come from encrypt_conf_value of RabbitMQ 4.2.5, with the passphrase "pass".
 const (
 	encryptedBunnies = "encrypted:v1qXR7AkvigABl3oSAsM/+W4MP6kq7bUyaufqouFVxHFE+D6XEhMsmZp/s0+xpk7"
 	passphrase       = "config_entry_decoder.passphrase = pass"

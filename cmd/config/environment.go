@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
-// rabbitmqVariables are those of RabbitMQ's that say what a key does.
+// rabbitmqVariables maps RabbitMQ's environment variables to the equivalent keys.
 var rabbitmqVariables = []struct{ name, key string }{
 	{"RABBITMQ_NODENAME", "name"},
 	{"RABBITMQ_PRODUCT_NAME", "product.name"},
@@ -24,13 +24,12 @@ var rabbitmqVariables = []struct{ name, key string }{
 	{"RABBITMQ_DEFAULT_USER", "default_user"},
 	{"RABBITMQ_DEFAULT_PASS", "default_pass"},
 	{"RABBITMQ_DEFAULT_VHOST", "default_vhost"},
-	{"RABBITMQ_USERNAME", "default_user"}, // of Bitnami's image, as the next two
+	{"RABBITMQ_USERNAME", "default_user"}, // this and the next two come from Bitnami's image
 	{"RABBITMQ_PASSWORD", "default_pass"},
 	{"RABBITMQ_VHOST", "default_vhost"},
 }
 
-// fromRabbitMQ makes settings of RabbitMQ's variables, each of which may name a file, as
-// in RABBITMQ_DEFAULT_PASS_FILE.
+// fromRabbitMQ converts RabbitMQ's environment variables to settings. Each has a _FILE variant that names a file.
 func (s *Settings) fromRabbitMQ(from conf.Sources) (settings []conf.Setting, err error) {
 	add := func(key, value, variable string) {
 		settings = append(settings, conf.Setting{Key: key, Value: value, File: variable})
@@ -42,7 +41,7 @@ func (s *Settings) fromRabbitMQ(from conf.Sources) (settings []conf.Setting, err
 		}
 		switch v.name {
 		case "RABBITMQ_NODENAME":
-			if !strings.Contains(value, "@") { // rabbit means rabbit@ this machine
+			if !strings.Contains(value, "@") { // "rabbit" means rabbit@<host name>
 				host, err := HostName()
 				if err != nil {
 					return nil, fmt.Errorf("%s: %w", name, err)
@@ -51,7 +50,7 @@ func (s *Settings) fromRabbitMQ(from conf.Sources) (settings []conf.Setting, err
 			}
 		case "RABBITMQ_LOGS":
 			if value == "-" {
-				value = "false" // the console alone
+				value = "false" // log only to the console
 			}
 		case "RABBITMQ_LOG":
 			settings = append(settings, s.fromLogVariable(value, name)...)
@@ -69,7 +68,7 @@ func (s *Settings) fromRabbitMQ(from conf.Sources) (settings []conf.Setting, err
 	}
 	s.dataParent, _ = from.Environment("RABBITMQ_MNESIA_BASE")
 	ip, _ := from.Environment("RABBITMQ_NODE_IP_ADDRESS")
-	if ip == "auto" { // RabbitMQ's word for all
+	if ip == "auto" { // in RabbitMQ, "auto" means all interfaces
 		ip = ""
 	}
 	port, _ := from.Environment("RABBITMQ_NODE_PORT")
@@ -82,12 +81,12 @@ func (s *Settings) fromRabbitMQ(from conf.Sources) (settings []conf.Setting, err
 	return settings, err
 }
 
-// variable reads one of the environment, or the file that it names, and says which it was.
+// variable reads an environment variable or its _FILE variant, and also returns the name that was set.
 func variable(name, key string, from conf.Sources) (value, found string, err error) {
 	value, ok := from.Environment(name)
 	file, _ := from.Environment(name + "_FILE")
 	switch {
-	case value == "" && file != "": // compose makes empty ones of what is not set
+	case value == "" && file != "": // Compose passes unset variables as empty strings
 		name += "_FILE"
 	case ok:
 		return value, name, nil

@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/tlsfiles"
 )
 
-// overHTTPS says how a listener for HTTP speaks TLS. Its keys are in folders of RabbitMQ's, of
-// which the first counts that has one; its flags begin with the listener's.
+// overHTTPS returns the TLS settings of an HTTP listener. folders are key prefixes in order of precedence, and flag is
+// the prefix of the flag names.
 func overHTTPS(flag, listener string, f *tlsfiles.Files, folders ...string) []Setting {
 	keys := func(names ...string) string {
 		var all []string

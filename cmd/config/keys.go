@@ -66,10 +66,10 @@ func weakensSecurity(line conf.Setting) bool {
 	return false
 }
 
-// overTLS are the folders of keys of RabbitMQ's that say how a listener speaks TLS.
+// overTLS lists the key prefixes of the listeners' TLS options.
 var overTLS = []string{"ssl_options", "management.ssl", "management.listener.ssl_opts", "prometheus.ssl", "web_stomp.ssl", "web_mqtt.ssl"}
 
-// ofListener tells whether a key is a listener's with TLS, by what it is called in its folder.
+// ofListener reports whether key is the named TLS option of any listener.
 func ofListener(key, name string) bool {
 	return slices.ContainsFunc(overTLS, func(folder string) bool { return conf.Matches(folder+"."+name, key) })
 }

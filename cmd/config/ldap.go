@@ -75,7 +75,7 @@ func login(key, flag, purpose string, to *ldap.Login) []Setting {
 	}
 }
 
-// bounded is a time in milliseconds that ends even where it is infinite.
+// bounded parses a timeout in milliseconds, and replaces "infinity" with a finite value.
 func bounded(to *time.Duration) *value[time.Duration] {
 	v := duration(to, time.Millisecond)
 	parse := v.parse
@@ -88,10 +88,10 @@ func bounded(to *time.Duration) *value[time.Duration] {
 	return v
 }
 
-// orNothing reads RabbitMQ's word none as no text.
+// orNothing parses a string, and treats "none" as empty.
 func orNothing(to *string) *value[string] { return parsed(to, "text", orNone) }
 
-// query reads one for the directory, which is checked at once.
+// query parses and validates an LDAP query.
 func query(to *string, check func(string) error) *value[string] {
 	return parsed(to, "query", func(s string) (string, error) { return s, check(s) })
 }

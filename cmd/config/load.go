@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/cmdline"
 )
 
-// Load reads files, environment and flags, and completes what they say. All that is wrong
-// is joined; name and data directory are set even then, for warrenctl, which may lack the server's secrets.
+// Load reads the files, environment and flags, derives the dependent values, and returns all errors joined. The node
+// name and data directory are set even on error, because warrenctl may be unable to read the server's secrets.
 func (s *Settings) Load(from conf.Sources) error {
 	used := make(map[string]bool)
 	defer s.warnOfUnusedVariables(from, used)
@@ -37,10 +37,10 @@ func (s *Settings) Load(from conf.Sources) error {
 	return errors.Join(s.discovers(), s.complete(from))
 }
 
-// imageDefaults is what an image has to say, and every other file may say otherwise.
+// imageDefaults holds the defaults of a container image. Every other file overrides it.
 const imageDefaults = "/usr/share/warren/defaults.conf"
 
-// readFiles finds the files, and the lines of them that count.
+// readFiles finds the configuration files and returns their effective lines.
 func (s *Settings) readFiles(from conf.Sources) (lines []conf.Setting, err error) {
 	if s.files == "" || !s.changed("config") {
 		s.files, _ = from.Environment("WARREN_CONFIG")
@@ -81,7 +81,7 @@ func (s *Settings) warn(format string, args ...any) {
 	s.Warnings = append(s.Warnings, fmt.Sprintf(format, args...))
 }
 
-// apply sets what lines of files speak of.
+// apply assigns the values of configuration lines to the matching settings.
 func (t table) apply(settings []conf.Setting) error {
 	var errs []error
 	for _, row := range t {
@@ -94,7 +94,7 @@ func (t table) apply(settings []conf.Setting) error {
 	return errors.Join(errs...)
 }
 
-// text is the value's, as lines of files say it.
+// text combines the matching lines into the text of the setting's value.
 func (s *Setting) text(found []conf.Setting) string {
 	if s.Read != nil {
 		return s.Read(found)
@@ -102,7 +102,7 @@ func (s *Setting) text(found []conf.Setting) string {
 	return found[0].Value
 }
 
-// set gives the setting a value from a source; a secret is not repeated when it is refused.
+// set assigns a value and records its source. An error never quotes a secret.
 func (s *Setting) set(text, source, name string) error {
 	err := s.Value.Set(text)
 	switch {

@@ -33,7 +33,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 )
 
-// machine is a machine of a test: its environment, and its files by their names.
+// machine is a fake environment and file system.
 type machine struct{ environment, files map[string]string }
 
 func (m machine) sources() conf.Sources {
@@ -59,7 +59,6 @@ func (m machine) sources() conf.Sources {
 	}
 }
 
-// load reads the settings of a machine and of flags.
 func (m machine) load(flags ...string) (*Settings, error) {
 	s := New()
 	f := pflag.NewFlagSet("", pflag.ContinueOnError)
@@ -70,7 +69,7 @@ func (m machine) load(flags ...string) (*Settings, error) {
 	return s, s.Load(m.sources())
 }
 
-// with is a machine with a rabbitmq.conf.
+// with returns a machine whose rabbitmq.conf has the given lines.
 func with(lines ...string) machine {
 	return machine{files: map[string]string{"/etc/rabbitmq/rabbitmq.conf": strings.Join(lines, "\n")}}
 }
@@ -369,7 +368,7 @@ func TestNodesThatAreDiscoveredFormOneCluster(t *testing.T) {
 		{[]string{elsewhere}, []string{"--expect", "3", "--seeds", "all.local:1"}, 3, []string{"all.local:1"}},
 		{[]string{elsewhere, "cluster_formation.target_cluster_size_hint = 1"}, nil, 1, nil},
 		{[]string{"cluster_formation.peer_discovery_backend = classic_config"}, nil, 1, nil},
-		{nil, []string{"--seeds", "a:1"}, 0, []string{"a:1"}}, // it joins
+		{nil, []string{"--seeds", "a:1"}, 0, []string{"a:1"}}, // the node only joins, and never bootstraps
 		{nil, []string{"--seeds", "a:1", "--expect", "1"}, 1, []string{"a:1"}},
 	} {
 		s, err := with(c.lines...).load(c.flags...)
@@ -379,7 +378,7 @@ func TestNodesThatAreDiscoveredFormOneCluster(t *testing.T) {
 	}
 }
 
-// The file is what RabbitMQ's operator for Kubernetes writes.
+// The input is the configuration that RabbitMQ's Kubernetes operator generates.
 func TestPodsOfRabbitMQsOperatorFindEachOther(t *testing.T) {
 	lines := []string{"cluster_formation.peer_discovery_backend = rabbit_peer_discovery_k8s", "cluster_formation.k8s.host = kubernetes.default",
 		"cluster_formation.k8s.address_type = hostname", "cluster_partition_handling = pause_minority", "cluster_formation.target_cluster_size_hint = 3"}
@@ -390,7 +389,7 @@ func TestPodsOfRabbitMQsOperatorFindEachOther(t *testing.T) {
 		{"", []string{"warren-nodes:7946"}},
 		{"cluster_formation.peer_discovery_backend = kubernetes", []string{"warren-nodes:7946"}},
 		{"seeds = all.local:1", []string{"all.local:1"}},
-		{"cluster_formation.peer_discovery_backend = classic_config", nil}, // the service counts for who asks for it
+		{"cluster_formation.peer_discovery_backend = classic_config", nil}, // only the Kubernetes backend uses the service name
 	} {
 		m := with(append(lines, c.more)...)
 		m.environment = map[string]string{"K8S_SERVICE_NAME": "warren-nodes"}
@@ -410,7 +409,7 @@ func TestSigningKeysAreRead(t *testing.T) {
 	}
 }
 
-// The file is as RabbitMQ's documentation has it for several resource servers, with a provider each.
+// The input has several resource servers, each with its own provider, in the form that RabbitMQ documents.
 func TestTokensOfSeveralProviders(t *testing.T) {
 	m := with("auth_oauth2.resource_server_type = rabbitmq", "auth_oauth2.preferred_username_claims.1 = email", "auth_oauth2.scope_prefix = rabbitmq.",
 		"auth_oauth2.resource_servers.1.id = prod", "auth_oauth2.resource_servers.1.oauth_provider_id = keycloak",
@@ -519,13 +518,13 @@ func TestFilesOfRabbitMQsThatAreNotReadAreNamed(t *testing.T) {
 		flags []string
 		want  []string
 	}{
-		{"/etc/rabbitmq/advanced.config", nil, usual}, // and no other
+		{"/etc/rabbitmq/advanced.config", nil, usual}, // no other file exists
 		{"/etc/rabbitmq/conf.d/1.conf", nil, usual},
 		{"/etc/rabbitmq/rabbitmq.conf", nil, usual},
 		{"/my/more.conf", []string{"--config", "/my/rabbit.conf,/my/more.conf"}, []string{"/my/advanced.config" + terms + shovels}},
 		{"/other/rabbit.conf", []string{"--config", "/other"}, []string{"/other/rabbitmq-env.conf" + variables}},
 		{"/other/rabbit.conf", []string{"--config", "none"}, nil},
-		{"/etc/warren/warren.conf", nil, nil}, // RabbitMQ's folder does not count then
+		{"/etc/warren/warren.conf", nil, nil}, // RabbitMQ's directory is ignored in this case
 	} {
 		m.files[c.there] = ""
 		if s, err := m.load(c.flags...); err != nil || !slices.Equal(s.Warnings, c.want) {
@@ -544,7 +543,8 @@ func TestNoTwoSettingsShareAName(t *testing.T) {
 	}
 }
 
-// The files of testdata say of each setting whether it counts: one that no longer does, or does now, belongs in the other.
+// The files in testdata separate the settings that take effect from those that do not. Move a setting when that
+// changes.
 func TestRabbitMQsDocumentedSettingsAreAccepted(t *testing.T) {
 	for file, counts := range map[string]bool{"testdata/rabbitmq.conf": true, "testdata/idle.conf": false} {
 		text, err := os.ReadFile(file)
@@ -554,7 +554,7 @@ func TestRabbitMQsDocumentedSettingsAreAccepted(t *testing.T) {
 		if _, err := with(string(text), "cluster_formation.target_cluster_size_hint = 1").load(); err != nil {
 			t.Errorf("%s: %v", file, err)
 		}
-		for line := range strings.Lines(string(text)) { // each by itself, too: in one file the last of several counts
+		for line := range strings.Lines(string(text)) { // also test each line alone, because later lines override earlier ones
 			s, err := with(line, "ssl_options.certfile = c", "ssl_options.keyfile = k", "cluster_formation.target_cluster_size_hint = 1", "default_policies.operator.limits.expires = 1").load()
 			warned := slices.ContainsFunc(s.Warnings, func(w string) bool { return strings.HasPrefix(w, "/etc/rabbitmq/rabbitmq.conf:1: ") })
 			if !strings.HasPrefix(line, "#") && (err != nil || warned == counts) {
@@ -643,7 +643,7 @@ func TestTheDataFolderIsWhereRabbitMQsWouldBe(t *testing.T) {
 	}
 }
 
-// An image may say something, and every other file may say otherwise.
+// Every other file overrides the defaults of the container image.
 func TestAnImageHasDefaults(t *testing.T) {
 	m := machine{files: map[string]string{imageDefaults: "loopback_users.guest = false\nheartbeat = 10"}}
 	if s, err := m.load(); err != nil || len(s.Node.LoopbackUsers) > 0 || s.Node.LoopbackUsers == nil || len(s.Files) > 0 {

@@ -46,7 +46,7 @@ func (s *Settings) logs() []Setting {
 	return rows
 }
 
-// syslog is the server that the log goes to, if it is switched on.
+// syslog returns the settings of the syslog output.
 func (s *Settings) syslog() []Setting {
 	c, to := &s.log, &s.log.Syslog
 	return []Setting{
@@ -75,10 +75,10 @@ func (s *Settings) syslog() []Setting {
 	}
 }
 
-// syslogAddress makes one address of RabbitMQ's host or ip, and port.
+// syslogAddress combines the host or ip key and the port key into one address.
 func syslogAddress(found []conf.Setting) string {
 	host, port := "localhost", "514"
-	for _, line := range slices.Backward(found) { // the first of the keys counts
+	for _, line := range slices.Backward(found) { // the first key takes precedence
 		if last(line.Key) == "port" {
 			port = line.Value
 		} else {
@@ -107,7 +107,7 @@ var aboutCategories = map[string]string{
 		"Set it to warning to omit these lines. Changes made by operators are still logged.",
 }
 
-// categoryLevel is the level that a category has for itself; "": it has none.
+// categoryLevel parses the log level of one category. An empty string leaves it unset.
 func categoryLevel(levels map[string]slog.Level, category string) *value[slog.Level] {
 	return &value[slog.Level]{to: new(slog.Level), kind: "level", parse: func(text string) (slog.Level, error) {
 		delete(levels, category)
@@ -122,7 +122,7 @@ func categoryLevel(levels map[string]slog.Level, category string) *value[slog.Le
 	}}
 }
 
-// fromLogVariable reads RABBITMQ_LOG: debug,connection=error,+json.
+// fromLogVariable parses RABBITMQ_LOG, for example "debug,connection=error,+json".
 func (s *Settings) fromLogVariable(value, variable string) (settings []conf.Setting) {
 	add := func(key, value string) {
 		settings = append(settings, conf.Setting{Key: key, Value: value, File: variable})

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 )
 
-// management is the HTTP API.
+// management returns the settings of the HTTP API.
 func (s *Settings) management() []Setting {
 	m := &s.Node.Management
 	return slices.Concat([]Setting{
@@ -51,7 +51,7 @@ func (s *Settings) management() []Setting {
 	})
 }
 
-// header is one of each answer of the HTTP API.
+// header is the setting for one response header of the HTTP API.
 func header(m *node.Management, name string) *value[string] {
 	return parsed(new(string), "text", func(text string) (string, error) {
 		if text == "" {
@@ -66,7 +66,7 @@ func header(m *node.Management, name string) *value[string] {
 	})
 }
 
-// tags reads lines as in node_tags.role = spare.
+// tags parses lines such as "node_tags.role = spare".
 func tags(to *map[string]string) *value[map[string]string] {
 	return parsed(to, "lines", func(text string) (map[string]string, error) {
 		settings, err := conf.Parse("", []byte(text))
@@ -78,11 +78,10 @@ func tags(to *map[string]string) *value[map[string]string] {
 	})
 }
 
-// oldListener is RabbitMQ's older way to say where the HTTP API is, which is with TLS or without.
+// oldListener lists RabbitMQ's legacy keys for the HTTP API listener, which may or may not use TLS.
 const oldListener = "management.listener.port management.listener.ip management.listener.ssl"
 
-// plainManagement is where the HTTP API is without TLS: as in RabbitMQ nowhere, if files only
-// speak of it with TLS.
+// plainManagement returns the plain HTTP address. As in RabbitMQ, it is disabled if only a TLS listener is configured.
 func plainManagement(found []conf.Setting) string {
 	read := portAndIP("15672")
 	if tcp := below("management.tcp", found); len(tcp) > 0 {
@@ -94,7 +93,7 @@ func plainManagement(found []conf.Setting) string {
 	return "none"
 }
 
-// secureManagement is where it is with TLS.
+// secureManagement returns the HTTPS address.
 func secureManagement(found []conf.Setting) string {
 	read := portAndIP("15671")
 	if own := below("management.ssl", found); len(own) > 0 {
@@ -106,12 +105,12 @@ func secureManagement(found []conf.Setting) string {
 	return "none"
 }
 
-// secured says whether the older listener has TLS; what is no answer counts as yes.
+// secured reports whether the legacy listener uses TLS. An invalid value counts as true.
 func secured(old []conf.Setting) bool {
 	return slices.ContainsFunc(old, func(s conf.Setting) bool { return last(s.Key) == "ssl" && s.Value != "false" && s.Value != "off" })
 }
 
-// below are the lines whose keys are in a folder.
+// below returns the lines whose keys have the given prefix.
 func below(folder string, lines []conf.Setting) (found []conf.Setting) {
 	for _, line := range lines {
 		if strings.HasPrefix(line.Key, folder+".") {
@@ -121,8 +120,7 @@ func below(folder string, lines []conf.Setting) (found []conf.Setting) {
 	return found
 }
 
-// portAndIP makes one address of the two that RabbitMQ's files have; if only .ip is said, with
-// the usual port.
+// portAndIP combines the .ip and .port keys into one address. usual is the default port.
 func portAndIP(usual string) func([]conf.Setting) string {
 	return func(found []conf.Setting) string {
 		var ip, port string
@@ -138,7 +136,7 @@ func portAndIP(usual string) func([]conf.Setting) string {
 	}
 }
 
-// addressOrNone is an address of something that can be left out.
+// addressOrNone parses the address of a listener that can be disabled.
 func addressOrNone(to *string) *value[string] {
 	v := address(to)
 	parse := v.parse

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
-// monitoring is what Prometheus and Kubernetes ask.
+// monitoring returns the settings of the metrics and probe endpoints.
 func (s *Settings) monitoring() []Setting {
 	c := &s.Node
 	return slices.Concat([]Setting{
@@ -32,7 +32,7 @@ func (s *Settings) monitoring() []Setting {
 	})
 }
 
-// metricsPath is a path that leaves the probes theirs.
+// metricsPath validates the metrics path, which must not collide with a probe's path.
 func metricsPath(s string) (string, error) {
 	if !plainPath.MatchString(s) || strings.HasPrefix(s+"/", "/healthz/") {
 		return "", fmt.Errorf("%q is not a valid metrics path; use a path such as /metrics that is not under /healthz", s)
@@ -42,8 +42,7 @@ func metricsPath(s string) (string, error) {
 
 var plainPath = regexp.MustCompile(`^(/[\w.~-]*[\w~-])+$`)
 
-// plainMetrics is where metrics are without TLS: as in RabbitMQ nowhere, if files only speak of
-// them with TLS.
+// plainMetrics returns the plain HTTP address. As in RabbitMQ, it is disabled if only a TLS listener is configured.
 func plainMetrics(found []conf.Setting) string {
 	tcp := below("prometheus.tcp", found)
 	for _, s := range tcp {

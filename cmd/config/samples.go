@@ -11,13 +11,13 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
-// samplesMax bounds what is kept of one object.
+// samplesMax limits the samples that are kept per object.
 const samplesMax = 1000
 
-// ages are RabbitMQ's words for some, in seconds.
+// ages maps RabbitMQ's names of retention periods to seconds.
 var ages = map[string]string{"minute": "60", "hour": "3600", "day": "86400"}
 
-// spans reads keys that end with an age, and the seconds between samples of that age.
+// spans combines keys that end with a retention period and have the sampling interval as their value.
 func spans(found []conf.Setting) string {
 	list := make([]string, len(found))
 	for i, s := range found {
@@ -27,7 +27,7 @@ func spans(found []conf.Setting) string {
 	return strings.Join(list, ",")
 }
 
-// retention reads ages with the seconds between their samples: 60:5,3600:60.
+// retention parses pairs of retention period and sampling interval in seconds, such as "60:5,3600:60".
 func retention(to *stats.Retention) *value[stats.Retention] {
 	return &value[stats.Retention]{to: to, kind: "list", parse: func(text string) (keep stats.Retention, err error) {
 		for _, item := range split(text) {

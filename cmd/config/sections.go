@@ -8,18 +8,18 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
-// Folders of names in which keys stand that are also there without a name, for all:
-// auth_oauth2.resource_servers.<name>.scope_prefix and auth_oauth2.scope_prefix.
+// Prefixes of named sections. A key in a section overrides the global key:
+// auth_oauth2.resource_servers.<name>.scope_prefix overrides auth_oauth2.scope_prefix.
 const (
 	tokenServers   = "auth_oauth2.resource_servers."
 	tokenProviders = "auth_oauth2.oauth_providers."
 	loginServers   = "management.oauth_resource_servers."
 )
 
-// above is where the keys of a folder stand without a name.
+// above returns the prefix of the global keys that correspond to a section prefix.
 func above(folder string) string { return folder[:strings.IndexByte(folder, '.')+1] }
 
-// keysIn are the keys of rows as they stand in a folder, as far as RabbitMQ knows them there.
+// keysIn returns the per-section form of the rows' keys, for those that RabbitMQ accepts in a section.
 func keysIn(folder string, rows []Setting) string {
 	var keys []string
 	for _, row := range rows {
@@ -32,16 +32,16 @@ func keysIn(folder string, rows []Setting) string {
 	return strings.Join(keys, " ")
 }
 
-// listed reads what lines wrote.
+// listed parses the text that the function lines returns.
 func listed(text string) ([]conf.Setting, error) { return conf.Parse("", []byte(text)) }
 
-// entry is what the keys of a folder say of one name.
+// entry holds the settings of one named section.
 type entry struct {
-	name, folder string         // folder is the name's own
-	lines        []conf.Setting // with keys that stand above
+	name, folder string         // folder is the key prefix, including the name
+	lines        []conf.Setting // keys are rewritten to their global form
 }
 
-// entries sorts lines by their names, which stay in order.
+// entries groups lines by section name, keeping the order of the names.
 func entries(folder string, lines []conf.Setting) (list []entry) {
 	for _, line := range lines {
 		rest := strings.TrimPrefix(line.Key, folder)

@@ -63,7 +63,7 @@ func sanType(to *auth.SANType) *value[auth.SANType] {
 	return oneOf(to, []choice[auth.SANType]{{"dns", auth.SANDNS}, {"email", auth.SANEmail}, {"uri", auth.SANURI}, {"ip", auth.SANIP}}...)
 }
 
-// validator reads the name of one of RabbitMQ's modules, or what tells it from the others.
+// validator parses the full or short name of a RabbitMQ credential validator module.
 func validator(to *auth.Validator) *value[auth.Validator] {
 	v := oneOf(to, choice[auth.Validator]{"accept_everything", auth.AcceptEverything},
 		choice[auth.Validator]{"min_password_length", auth.MinPasswordLength}, choice[auth.Validator]{"password_regexp", auth.PasswordPattern})
@@ -74,7 +74,7 @@ func validator(to *auth.Validator) *value[auth.Validator] {
 	return v
 }
 
-// prefixes reads networks and single addresses.
+// prefixes parses a list of networks and single addresses.
 func prefixes(s string) (list []netip.Prefix, err error) {
 	for _, item := range split(s) {
 		if ip, err := netip.ParseAddr(item); err == nil {
@@ -90,7 +90,7 @@ func prefixes(s string) (list []netip.Prefix, err error) {
 	return list, nil
 }
 
-// parsed is a setting whose text has a grammar of its own.
+// parsed returns a setting value with a custom parser.
 func parsed[T any](to *T, kind string, parse func(string) (T, error)) *value[T] {
 	return &value[T]{to: to, kind: kind, parse: parse}
 }
@@ -106,7 +106,7 @@ func mechanisms(s string) ([]string, error) {
 	return names, nil
 }
 
-// orNone: the word none stands for nothing.
+// orNone maps "none" to the empty string.
 func orNone(s string) (string, error) {
 	if s == "none" {
 		return "", nil

@@ -18,7 +18,6 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
-// table is all settings, or some.
 type table []*Setting
 
 // reads reports whether a key sets one of the rows.
@@ -30,7 +29,7 @@ func (s *Setting) reads(key string) bool {
 	return slices.ContainsFunc(s.patterns(), func(p string) bool { return conf.Matches(p, key) })
 }
 
-// Setting is a row of the table.
+// Setting describes one configuration option.
 type Setting struct {
 	// Keys are key patterns, separated by spaces, with RabbitMQ's names where they exist. The first
 	// key that is set applies. Without Keys, the key is the flag's name with _ for -.
@@ -82,8 +81,7 @@ func (s *Setting) mayBeInFile() bool { return s.Secret || s.InFile }
 // variableOf returns the environment variable that corresponds to a flag.
 func variableOf(flag string) string { return "WARREN_" + strings.ToUpper(keyOf(flag)) }
 
-// found are the lines that speak of the setting: in the order of its keys, then in that of
-// the words that are the operator's.
+// found returns the lines that match the setting, ordered by its keys and then by the words that match wildcards.
 func (s *Setting) found(settings []conf.Setting) (found []conf.Setting) {
 	for _, key := range s.patterns() {
 		var some []conf.Setting
@@ -98,7 +96,7 @@ func (s *Setting) found(settings []conf.Setting) (found []conf.Setting) {
 	return found
 }
 
-// inOrder compares numbers as such: .2 comes before .10.
+// inOrder compares numbers numerically, so .2 comes before .10.
 func inOrder(a, b string) int {
 	x, errX := strconv.Atoi(a)
 	y, errY := strconv.Atoi(b)
@@ -113,7 +111,7 @@ func last(key string) string {
 	return words[len(words)-1]
 }
 
-// items reads a list of values, or one word for all of it: listeners.tcp = none.
+// items combines a list of values. A single word can replace the list, as in "listeners.tcp = none".
 func items(found []conf.Setting) string {
 	var list []string
 	for _, s := range found {
@@ -125,7 +123,7 @@ func items(found []conf.Setting) string {
 	return strings.Join(list, ",")
 }
 
-// switched reads a list of words, each of which is on or off: loopback_users.guest = false.
+// switched combines a list of names that are each enabled or disabled, as in "loopback_users.guest = false".
 func switched(found []conf.Setting) string {
 	var on []string
 	for _, s := range found {

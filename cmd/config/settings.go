@@ -22,35 +22,35 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 )
 
-// Settings are those of a node.
+// Settings holds the configuration of a node.
 type Settings struct {
-	// Node is what they say, complete once Load has returned.
+	// Node is the resulting configuration. It is complete after Load returns.
 	Node node.Config
-	// Warnings are keys without a meaning here, and the like; one line each.
+	// Warnings has one line for each problem that is not fatal, such as a key without effect.
 	Warnings []string
-	// Files are those that were read.
+	// Files lists the configuration files that were read.
 	Files []string
 
-	log             logs.Config // but for the console, which OpenLogs is told
+	log             logs.Config // OpenLogs adds the console
 	console, stderr bool
 
 	toSyslog        bool
 	syslogTransport string
 	syslogTLS       tlsfiles.Client
 
-	discovery conf.Setting // the line that asks for it, if any
+	discovery conf.Setting // the line that selects a discovery backend, if any
 
 	definitions     string
 	definitionsTLS  tlsfiles.Client
 	definitionsFrom conf.Sources
 
-	server             oauth2.Server // what is said of all of them
-	provider           tokenProvider // that which has no name
+	server             oauth2.Server // defaults for all resource servers
+	provider           tokenProvider // the unnamed default provider
 	servers, providers []conf.Setting
 	signsIn            bool
-	login              oauth2.SignInConfig // what is said of all of them
+	login              oauth2.SignInConfig // defaults for all sign-in options
 	logins             []conf.Setting
-	passwordRegexp     string // which need not be one unless it counts
+	passwordRegexp     string // must be valid only if the regexp validator is selected
 
 	pluginNames []string       // enabled_plugins, including built-in and unsupported ones
 	clientID    auth.CertLogin // what an MQTT client ID must equal
@@ -58,11 +58,11 @@ type Settings struct {
 	logDir, logFile string
 	dataParent      string // of the data directory, where only that is told; "": data
 
-	key encrypted.Key // of values in files
+	key encrypted.Key // decrypts values in configuration files
 
-	files   string // --config
+	files   string // the value of --config
 	lenient bool
-	flags   *pflag.FlagSet // nil without
+	flags   *pflag.FlagSet // nil if no flags are registered
 	table   table
 }
 
@@ -147,7 +147,7 @@ func (s *Settings) Flags(f *pflag.FlagSet) {
 
 func fileMeaning(flag string) string { return "Read the value of --" + flag + " from a file." }
 
-// node is who and where the node is.
+// node returns the settings for the node's identity and addresses.
 func (s *Settings) node() []Setting {
 	c := &s.Node
 	return []Setting{
@@ -239,7 +239,7 @@ func (s *Settings) cluster() []Setting {
 	}
 }
 
-// clients is what they may have.
+// clients returns the settings that limit client connections.
 func (s *Settings) clients() []Setting {
 	c := &s.Node
 	return []Setting{
@@ -285,7 +285,7 @@ func (s *Settings) clients() []Setting {
 	}
 }
 
-// resources are memory and disk.
+// resources returns the memory and disk settings.
 func (s *Settings) resources() []Setting {
 	c := &s.Node
 	return []Setting{
@@ -328,7 +328,7 @@ func clientCerts(to *tlsfiles.ClientCerts) *value[tlsfiles.ClientCerts] {
 		choice[tlsfiles.ClientCerts]{"peer", tlsfiles.VerifyClientCerts}, choice[tlsfiles.ClientCerts]{"require", tlsfiles.RequireClientCerts})
 }
 
-// verify reads RabbitMQ's two answers to the question what clients' certificates are for.
+// verify combines RabbitMQ's two options for client certificates into one mode.
 func verify(found []conf.Setting) string {
 	how := "none"
 	for _, s := range found {
@@ -344,10 +344,10 @@ func verify(found []conf.Setting) string {
 	return how
 }
 
-// gossipPort is where the nodes of a cluster that names only hosts are found.
+// gossipPort is the default port of a seed that is given without one.
 const gossipPort = "7946"
 
-// seeds makes gossip addresses of RabbitMQ's names of nodes: rabbit@host.
+// seeds converts RabbitMQ node names (rabbit@host) to gossip addresses.
 func seeds(found []conf.Setting) string {
 	if found[0].Key == "seeds" {
 		return found[0].Value
@@ -363,7 +363,7 @@ func seeds(found []conf.Setting) string {
 	return strings.Join(list, ",")
 }
 
-// expect: a cluster whose nodes are named has that many.
+// expect returns the expected cluster size, which defaults to the number of listed nodes.
 func expect(found []conf.Setting) string {
 	if strings.HasPrefix(found[0].Key, "cluster_formation.classic_config.") {
 		return strconv.Itoa(len(found))
@@ -371,7 +371,7 @@ func expect(found []conf.Setting) string {
 	return found[0].Value
 }
 
-// diskFree: a multiple of the memory is known by its decimal point.
+// diskFree returns the free disk limit. A decimal point marks a multiple of the memory size.
 func diskFree(found []conf.Setting) string {
 	s := found[0]
 	if strings.HasSuffix(s.Key, ".relative") && !strings.Contains(s.Value, ".") {

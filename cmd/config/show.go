@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// masked stands for a secret.
+// masked is shown in place of a secret.
 const masked = "********"
 
 // Show writes each setting's value, and where it comes from.
@@ -26,7 +26,7 @@ func (s *Settings) Show(w io.Writer) error {
 	return t.Flush()
 }
 
-// passwords are those in addresses.
+// passwords matches the password in a URL.
 var passwords = regexp.MustCompile(`(://[^/@:\s]*:)[^/@\s]*@`)
 
 // Effective lists the effective settings, with secrets masked. A deprecated key follows its replacement,
@@ -46,7 +46,7 @@ func (s *Settings) Effective() (list []control.Setting) {
 	return list
 }
 
-// shownKey is the one that its value goes with.
+// shownKey returns the key to display with the setting's value.
 func (s *Setting) shownKey() string {
 	if v, ok := s.Value.(*value[alarm.Limit]); ok && v.to.Relative {
 		return strings.Replace(s.Key(), ".absolute", ".relative", 1)

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth/oauth2"
 )
 
-// signIn is how people log in to the page with a token.
+// signIn returns the OAuth 2 settings of the management UI.
 func (s *Settings) signIn() []Setting {
 	login := logIn(&s.login)
 	return slices.Concat([]Setting{
@@ -28,7 +28,7 @@ func (s *Settings) signIn() []Setting {
 	})
 }
 
-// logIn is what can be said of each place to log in.
+// logIn returns the settings that apply either globally or to one sign-in option.
 func logIn(in *oauth2.SignInConfig) []Setting {
 	return []Setting{
 		{Keys: "management.oauth_client_id", Flag: "management-oauth-client-id", Value: text(&in.ClientID), Meaning: "OAuth 2 client ID of the management UI."},
@@ -53,7 +53,7 @@ type loginOption struct {
 	disabled bool
 }
 
-// onlyOfLogin is what is said of single ones alone.
+// onlyOfLogin returns the settings of a sign-in option that have no global form.
 func onlyOfLogin(p *loginOption) []Setting {
 	return []Setting{{Keys: "management.id", Value: text(&p.Server)}, {Keys: "management.label", Value: text(&p.Label)}, {Keys: "management.disabled", Value: boolean(&p.disabled)}}
 }
@@ -65,7 +65,7 @@ func webAddress(s string) (string, error) {
 	return s, nil
 }
 
-// completeSignIn makes the places where people log in: one for each name of the broker in tokens, as in RabbitMQ.
+// completeSignIn creates one sign-in option per resource server, as in RabbitMQ.
 func (s *Settings) completeSignIn() error {
 	if !s.signsIn {
 		return nil

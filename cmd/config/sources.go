@@ -11,12 +11,12 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
-// Machine is this machine's files and environment.
+// Machine returns the real file system and environment.
 func Machine() conf.Sources {
 	return conf.Sources{Read: os.ReadFile, Glob: files, Environment: os.LookupEnv, Variables: os.Environ}
 }
 
-// files are those that a pattern stands for, without folders.
+// files returns the matches of a glob pattern, except directories.
 func files(pattern string) ([]string, error) {
 	names, err := filepath.Glob(pattern)
 	return slices.DeleteFunc(names, func(name string) bool {
@@ -25,7 +25,7 @@ func files(pattern string) ([]string, error) {
 	}), err
 }
 
-// Where files are if nobody says so: Warren's folder, if it has any, else RabbitMQ's.
+// The default configuration directories. RabbitMQ's is used only if Warren's contains no files.
 const (
 	ownFolder      = "/etc/warren"
 	rabbitmqFolder = "/etc/rabbitmq"
@@ -58,7 +58,7 @@ func configFiles(given string, from conf.Sources) ([]string, error) {
 	return all, nil
 }
 
-// usualFiles are those of the usual folders, or where RabbitMQ's variables say.
+// usualFiles returns the files in the default directories, or those named by RabbitMQ's environment variables.
 func usualFiles(from conf.Sources) ([]string, error) {
 	main, mainGiven := from.Environment("RABBITMQ_CONFIG_FILE")
 	more, moreGiven := from.Environment("RABBITMQ_CONFIG_FILES")
@@ -86,14 +86,14 @@ func usualFiles(from conf.Sources) ([]string, error) {
 	return append(first, rest...), nil
 }
 
-// unread are files of RabbitMQ's that stand beside those that are read, with what does the same here.
+// unread lists the RabbitMQ configuration files that Warren does not read, each with its replacement.
 var unread = []struct{ name, instead string }{
 	{"advanced.config", "move its settings to a file in the rabbitmq.conf format, and replace its static shovels with dynamic ones (warrenctl set_parameter shovel)"},
 	{"rabbitmq.config", "move its settings to a file in the rabbitmq.conf format"},
 	{"rabbitmq-env.conf", "set its variables in the environment instead, with the prefix RABBITMQ_"},
 }
 
-// warnOfVolume is for who has put this image in the place of RabbitMQ's.
+// warnOfVolume warns if a volume is still mounted at the data path of RabbitMQ's image.
 func (s *Settings) warnOfVolume(from conf.Sources) {
 	const usual = "/var/lib/rabbitmq"
 	mounts, err := from.Read("/proc/self/mountinfo")
@@ -114,7 +114,7 @@ func (s *Settings) configDirs() (dirs []string) {
 	return slices.Compact(dirs)
 }
 
-// warnOfUnread names those that are there: somebody may count on them.
+// warnOfUnread warns about existing RabbitMQ files that Warren ignores, because the operator may rely on them.
 func (s *Settings) warnOfUnread(from conf.Sources) error {
 	folders := s.configDirs()
 	if len(folders) == 0 && s.files == "" {
@@ -140,8 +140,7 @@ func pair(main, more string, from conf.Sources) ([]string, error) {
 	return slices.Compact(append(first, rest...)), errors.Join(err, errMore)
 }
 
-// named is a file that must be there, also if its name lacks .conf as RabbitMQ allows, or
-// the files of a folder.
+// named resolves a required file or directory to a list of files. As in RabbitMQ, the .conf suffix may be omitted.
 func named(name string, from conf.Sources) ([]string, error) {
 	if strings.HasSuffix(name, ".config") {
 		return nil, fmt.Errorf("%s: the Erlang term format is not supported; use the rabbitmq.conf format", name)

@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
-// tokens is the backend oauth2. What is said of one name of the broker, and of one provider, has the same rows as what is
-// said of all: their keys stand in a folder of names then.
+// tokens returns the settings of the OAuth 2 backend. Named resource servers and providers reuse the global settings
+// under their own key prefix.
 func (s *Settings) tokens() []Setting {
 	server, provider := tokenServer(&s.server), s.provider.rows()
 	return slices.Concat(
@@ -29,7 +29,7 @@ func (s *Settings) tokens() []Setting {
 		})
 }
 
-// tokenServer is what can be said of each name of the broker.
+// tokenServer returns the settings that apply either globally or to one resource server.
 func tokenServer(o *oauth2.Server) []Setting {
 	return []Setting{
 		{Keys: "auth_oauth2.scope_prefix", Flag: "oauth2-scope-prefix", Value: text(&o.ScopePrefix),
@@ -53,16 +53,16 @@ func tokenServer(o *oauth2.Server) []Setting {
 	}
 }
 
-// onlyOfServer is what is said of single ones alone.
+// onlyOfServer returns the settings of a resource server that have no global form.
 func onlyOfServer(o *oauth2.Server) []Setting {
 	return []Setting{{Keys: "auth_oauth2.id", Value: text(&o.ID)}, {Keys: "auth_oauth2.oauth_provider_id", Value: text(&o.Provider)}}
 }
 
-// tokenProvider is what is said of an identity provider.
+// tokenProvider holds the settings of an identity provider.
 type tokenProvider struct {
 	oauth2.Provider
 	tls         tlsfiles.Client
-	signingKeys map[string]string // files by the keys' ids
+	signingKeys map[string]string // file names by key ID
 }
 
 func (p *tokenProvider) rows() []Setting {
@@ -87,7 +87,7 @@ func (p *tokenProvider) rows() []Setting {
 	}
 }
 
-// object reads texts by their names.
+// object parses a JSON object of strings.
 func object(s string) (texts map[string]string, err error) {
 	if s == "" {
 		return nil, nil
@@ -98,7 +98,7 @@ func object(s string) (texts map[string]string, err error) {
 	return texts, nil
 }
 
-// namedTexts makes an object of keys that end in a name of the operator's.
+// namedTexts builds a JSON object from keys whose last word is a user-defined name.
 func namedTexts(found []conf.Setting) string {
 	texts := make(map[string]string)
 	for _, s := range found {
@@ -110,7 +110,7 @@ func namedTexts(found []conf.Setting) string {
 func inJSON(texts map[string]string) string {
 	b, err := json.Marshal(texts)
 	if err != nil {
-		panic(err) // texts are always JSON
+		panic(err) // marshaling strings cannot fail
 	}
 	return string(b)
 }
@@ -127,8 +127,8 @@ func aliases(s string) (map[string][]string, error) {
 	return scopes, nil
 }
 
-// aliased reads both forms that RabbitMQ has: scope_aliases.<alias> = <scopes>, and pairs of
-// .<number>.alias and .<number>.scope for aliases that cannot stand in a key.
+// aliased combines both of RabbitMQ's forms: scope_aliases.<alias> = <scopes>, and pairs of .<number>.alias and
+// .<number>.scope for aliases that are not valid in a key.
 func aliased(found []conf.Setting) string {
 	texts, names, scopes := make(map[string]string), make(map[string]string), make(map[string]string)
 	for _, s := range found {
@@ -148,7 +148,7 @@ func aliased(found []conf.Setting) string {
 	return inJSON(texts)
 }
 
-// someOrNil reads a list; without items it is nil.
+// someOrNil parses a list, and returns nil if it is empty.
 func someOrNil(s string) ([]string, error) {
 	if list := split(s); len(list) > 0 {
 		return list, nil
@@ -156,7 +156,7 @@ func someOrNil(s string) ([]string, error) {
 	return nil, nil
 }
 
-// readKeys reads the files of a provider's keys.
+// readKeys loads a provider's signing key files.
 func (p *tokenProvider) readKeys(folder string, from conf.Sources) error {
 	var errs []error
 	for id, file := range p.signingKeys {
@@ -179,7 +179,7 @@ func (p *tokenProvider) readKeys(folder string, from conf.Sources) error {
 
 func isScopePrefix(line conf.Setting) bool { return line.Key == "auth_oauth2.scope_prefix" }
 
-// completeTokens makes the names of the broker, and their providers, of what is said of all and of each.
+// completeTokens builds the resource servers and their providers from the global and the per-name settings.
 func (s *Settings) completeTokens(from conf.Sources) error {
 	auth := &s.Node.Auth
 	auth.OAuth2.Providers, auth.ProviderTLS = make(map[string]oauth2.Provider), make(map[string]tlsfiles.Client)

@@ -39,8 +39,7 @@ func (s *Settings) warnOfUnusedVariables(from conf.Sources, used map[string]bool
 	}
 }
 
-// idleVariables are those that a node of RabbitMQ's reads, or its image did once, and that say
-// nothing here.
+// idleVariables returns the environment variables of RabbitMQ and its image that have no effect in Warren.
 func idleVariables() []string {
 	names := strings.Fields(`ADVANCED_CONFIG_FILE CONF_ENV_FILE DIST_PORT FEATURE_FLAGS FEATURE_FLAGS_FILE
 		KEEP_PID_FILE_ON_EXIT LOAD_DEFINITIONS MOTD_FILE PLUGINS_DIR PLUGINS_EXPAND_DIR QUORUM_DIR SERVER_ADDITIONAL_ERL_ARGS SERVER_ERL_ARGS

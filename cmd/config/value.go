@@ -13,15 +13,15 @@ import (
 	"github.com/warrenmq/warren/cmd/logs"
 )
 
-// value is a setting's text and where its meaning goes: a pflag.Value.
+// value is a pflag.Value that keeps a setting's text and stores the parsed result through a pointer.
 type value[T any] struct {
 	to    *T
 	text  string
-	kind  string // how the help calls it
+	kind  string // the type name shown in the help
 	parse func(string) (T, error)
 }
 
-// Set reads a text; one that is refused changes nothing.
+// Set parses text. On error, the value is unchanged.
 func (v *value[T]) Set(text string) error {
 	parsed, err := v.parse(text)
 	if err == nil {
@@ -44,7 +44,7 @@ type integer interface {
 	~int | ~int64 | ~uint16 | ~uint32 | ~uint64
 }
 
-// number reads a whole number; unlimited is what infinity stands for.
+// number parses an integer, and maps "infinity" to unlimited.
 func number[T integer](to *T, unlimited T) *value[T] {
 	return &value[T]{to: to, kind: "number", parse: func(s string) (T, error) {
 		if s == infinity {
@@ -88,7 +88,7 @@ func sizeOrInfinity[T integer](to *T, unlimited T) *value[T] {
 	return v
 }
 
-// rate is a size a second; 0 is none, which a node calls negative.
+// rate parses bytes per second. 0 means no limit, and is stored as a negative value.
 func rate(to *int64) *value[int64] {
 	return &value[int64]{to: to, kind: "size", parse: func(s string) (int64, error) {
 		n, err := alarm.ParseBytes(s)
@@ -108,7 +108,7 @@ func limit(to *alarm.Limit, parse func(string) (alarm.Limit, error)) *value[alar
 	return &value[alarm.Limit]{to: to, kind: "size", parse: parse}
 }
 
-// binarySize is size where KB, MB and GB are powers of 1024, as in some of RabbitMQ's keys.
+// binarySize is like size, but KB, MB and GB are powers of 1024, as in some of RabbitMQ's keys.
 func binarySize[T integer](to *T) *value[T] {
 	v := size(to)
 	parse := v.parse
@@ -125,7 +125,7 @@ func binarySize[T integer](to *T) *value[T] {
 // time.Duration can.
 const forever = 100 * 365 * 24 * time.Hour
 
-// duration reads one as in 30s or 7d; a bare number counts in unit, as RabbitMQ's does.
+// duration parses a duration such as 30s or 7d. A bare number is a multiple of unit, as in RabbitMQ.
 func duration(to *time.Duration, unit time.Duration) *value[time.Duration] {
 	return &value[time.Duration]{to: to, kind: "time", parse: func(s string) (time.Duration, error) {
 		if s == infinity {
@@ -142,7 +142,7 @@ func duration(to *time.Duration, unit time.Duration) *value[time.Duration] {
 	}}
 }
 
-// parseTime is time.ParseDuration that knows weeks and days, too, as in 1w2d12h.
+// parseTime extends time.ParseDuration with weeks and days, as in 1w2d12h.
 func parseTime(s string) (sum time.Duration, err error) {
 	for _, unit := range []struct {
 		name string
@@ -166,7 +166,7 @@ func parseTime(s string) (sum time.Duration, err error) {
 	return sum + d, err
 }
 
-// orNever is a duration that lasts for ever if it is 0, which a node calls negative.
+// orNever parses a duration. 0 means never, and is stored as a negative value.
 func orNever(to *time.Duration, unit time.Duration) *value[time.Duration] {
 	v := duration(to, unit)
 	parse := v.parse
@@ -183,7 +183,7 @@ func orNever(to *time.Duration, unit time.Duration) *value[time.Duration] {
 	return v
 }
 
-// orAny is a limit that is none if it is 0, which a node calls negative; nothing stands for the default.
+// orAny parses a limit. 0 means no limit, and is stored as a negative value. An empty string selects the default.
 func orAny(to *int) *value[int] {
 	v := number(to, -1)
 	parse := v.parse
@@ -200,7 +200,7 @@ func orAny(to *int) *value[int] {
 	return v
 }
 
-// words reads what is separated by commas.
+// words parses a comma-separated list.
 func words(to *[]string) *value[[]string] {
 	return &value[[]string]{to: to, kind: "list", parse: func(s string) ([]string, error) { return split(s), nil }}
 }
@@ -215,7 +215,7 @@ func split(s string) []string {
 	return items
 }
 
-// wordsOrNone: only the word none stands for an empty list, and nothing for the default.
+// wordsOrNone parses a list. "none" is the empty list, and an empty string selects the default.
 func wordsOrNone(to *[]string) *value[[]string] {
 	v := words(to)
 	v.parse = func(s string) ([]string, error) {
@@ -230,7 +230,7 @@ func wordsOrNone(to *[]string) *value[[]string] {
 	return v
 }
 
-// choice is a word out of several, with what each stands for.
+// choice pairs an accepted word with its value.
 type choice[T any] struct {
 	word string
 	is   T
@@ -254,7 +254,7 @@ func oneOf[T any](to *T, choices ...choice[T]) *value[T] {
 	}}
 }
 
-// boolean reads true or false, and the words of RabbitMQ's schema for them.
+// boolean parses true, false and RabbitMQ's synonyms for them.
 func boolean(to *bool) *value[bool] {
 	v := oneOf(to, choice[bool]{"true", true}, choice[bool]{"false", false}, choice[bool]{"on", true}, choice[bool]{"off", false})
 	v.kind = "true|false"
@@ -280,7 +280,7 @@ func schedule(to *logs.Schedule) *value[logs.Schedule] {
 	return &value[logs.Schedule]{to: to, kind: "schedule", parse: logs.ParseSchedule}
 }
 
-// channels reads how many a connection may have, of which 0 means all that there can be.
+// channels parses the channel limit of a connection. 0 means the protocol's maximum.
 func channels(to *uint16) *value[uint16] {
 	v := number(to, math.MaxUint16)
 	parse := v.parse
@@ -294,7 +294,7 @@ func channels(to *uint16) *value[uint16] {
 	return v
 }
 
-// addresses reads several addresses, with commas between; the word none is what nowhere is.
+// addresses parses comma-separated addresses. For "none", it stores the value of nowhere.
 func addresses(to *string, nowhere string) *value[string] {
 	one := address(new(string)).parse
 	return &value[string]{to: to, kind: "addresses", parse: func(s string) (string, error) {
@@ -312,7 +312,7 @@ func addresses(to *string, nowhere string) *value[string] {
 	}}
 }
 
-// address reads where to listen: host:port, or a port as RabbitMQ's files have it.
+// address parses a listen address: host:port, or only a port as in RabbitMQ's files.
 func address(to *string) *value[string] {
 	return &value[string]{to: to, kind: "address", parse: func(s string) (string, error) {
 		if s == "" {

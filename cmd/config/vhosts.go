@@ -14,8 +14,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 )
 
-// vhosts is what new virtual hosts are given. Several settings of RabbitMQ's make one
-// thing each, so these stand in files alone.
+// vhosts returns the defaults for new virtual hosts. Each default spans several keys, so only files can set them.
 func (s *Settings) vhosts() []Setting {
 	v := &s.Node.NewVHosts
 	return []Setting{
@@ -31,7 +30,7 @@ func (s *Settings) vhosts() []Setting {
 	}
 }
 
-// lines keeps settings that belong together as they stand in a file.
+// lines returns a group of related settings in configuration file syntax.
 func lines(found []conf.Setting) string {
 	text := make([]string, len(found))
 	for i, s := range found {
@@ -76,7 +75,7 @@ func keyGroups[T any](to *[]T, read func(keyGroup) (T, error)) *value[[]T] {
 	}}
 }
 
-// pattern is an expression that it has; nil without.
+// pattern compiles the group's value for word. It returns nil if the value is not set.
 func (t keyGroup) pattern(word string) (*pattern.Pattern, error) {
 	text, ok := t.values[word]
 	if !ok {
@@ -128,7 +127,7 @@ func policyOf(t keyGroup) (p node.VHostPolicy, err error) {
 		p.Policy.Definition[strings.ReplaceAll(word, "_", "-")] = n
 	}
 	if err := policy.Check(&p.Policy, true); err != nil {
-		return p, errors.New(strings.Join(strings.Fields(err.Error()), " ")) // it has several lines
+		return p, errors.New(strings.Join(strings.Fields(err.Error()), " ")) // flatten the multi-line error
 	}
 	return p, nil
 }

@@ -23,18 +23,18 @@ var ErrUnreachable = errors.New("cannot reach the node")
 type Refusal struct {
 	Code   int
 	Reason string
-	Body   []byte // as it was sent
+	Body   []byte // the raw response body
 }
 
 func (r *Refusal) Error() string { return r.Reason }
 
-// localBase is where a node's own socket is, to package http.
+// localBase is the placeholder URL for requests over a node's Unix socket.
 const localBase = "http://node"
 
 // Client sends requests to one node, over its control socket or its HTTP API.
 type Client struct {
 	location string // data directory or URL, for error messages
-	base     string // what paths are added to
+	base     string // URL prefix of all requests
 	user     *url.Userinfo
 	http     http.Client
 
@@ -54,12 +54,12 @@ func NewClient(dir string) *Client {
 	}}}
 }
 
-// NewRemote makes a client of the node whose HTTP API is at an address like
-// https://user:password@host:15671. Only what is under /api is there.
+// NewRemote returns a client for the HTTP API at a URL such as https://user:password@host:15671. Only the paths under
+// /api are available remotely.
 func NewRemote(address string, secure *tls.Config) (*Client, error) {
 	u, err := url.Parse(address)
 	if err != nil {
-		return nil, errors.New("the node URL is malformed; expected http://host:15672 or https://host:15671") // more would repeat the password
+		return nil, errors.New("the node URL is malformed; expected http://host:15672 or https://host:15671") // the parser's error could reveal the password
 	}
 	if (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
 		return nil, fmt.Errorf("invalid node URL %s; expected http://host:15672 or https://host:15671", u.Redacted())
@@ -69,7 +69,7 @@ func NewRemote(address string, secure *tls.Config) (*Client, error) {
 	base := strings.TrimSuffix(strings.TrimSuffix(u.String(), "/"), "/api")
 	return &Client{location: base, base: base, user: user, http: http.Client{
 		Transport:     &http.Transport{TLSClientConfig: secure, DisableKeepAlives: true, Proxy: http.ProxyFromEnvironment},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // a password goes nowhere else
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // never send the password to another URL
 	}}, nil
 }
 
@@ -94,7 +94,7 @@ func Path(segments ...string) string {
 	return b.String()
 }
 
-// Get asks for a JSON value.
+// Get fetches and decodes a JSON value.
 func (c *Client) Get(ctx context.Context, path string, into any) error {
 	b, err := c.Read(ctx, path)
 	if err != nil {
@@ -106,13 +106,13 @@ func (c *Client) Get(ctx context.Context, path string, into any) error {
 	return nil
 }
 
-// Read asks for a body as it is.
+// Read fetches a raw response body.
 func (c *Client) Read(ctx context.Context, path string) ([]byte, error) {
 	b, _, err := c.do(ctx, http.MethodGet, path, nil, nil)
 	return b, err
 }
 
-// Put puts a JSON value, and says whether that made something new.
+// Put sends a JSON value, and reports whether the resource was created.
 func (c *Client) Put(ctx context.Context, path string, v any) (created bool, err error) {
 	b, err := json.Marshal(v)
 	if err != nil {
@@ -122,7 +122,7 @@ func (c *Client) Put(ctx context.Context, path string, v any) (created bool, err
 	return code == http.StatusCreated, err
 }
 
-// Post posts a JSON value and, unless into is nil, reads the one that is answered.
+// Post sends a JSON value, and decodes the response unless into is nil.
 func (c *Client) Post(ctx context.Context, path string, v, into any) error {
 	return c.Request(ctx, http.MethodPost, path, v, into)
 }

@@ -12,27 +12,27 @@ import (
 // Socket is the file in a data directory that a running node answers on.
 const Socket = "warren.sock"
 
-// timeout bounds one question.
+// timeout limits one request.
 const timeout = 5 * time.Second
 
-// Status is what a node says of itself and its cluster.
+// Status is a node's view of itself and its cluster.
 type Status struct {
 	Name      string   `json:"name"`
-	ID        string   `json:"id"` // ServerID
+	ID        string   `json:"id"` // the Raft server ID
 	Epoch     uint64   `json:"epoch"`
 	Version   string   `json:"version"`
 	ClusterID string   `json:"cluster_id"`
-	Level     uint64   `json:"level"` // of the cluster
-	Known     uint64   `json:"known"` // the highest level that the node's build knows
-	Ready     bool     `json:"ready"` // serves clients
+	Level     uint64   `json:"level"` // the cluster's active level
+	Known     uint64   `json:"known"` // the highest level that the node supports
+	Ready     bool     `json:"ready"` // whether the node serves clients
 	AMQP      string   `json:"amqp"`
 	Meta      Meta     `json:"meta"`
 	Nodes     []Member `json:"nodes"`
 	Groups    []Group  `json:"groups"`
-	Queues    []Queue  `json:"queues,omitempty"` // only for who asks the socket for /status?queues=true
+	Queues    []Queue  `json:"queues,omitempty"` // set only for /status?queues=true on the local socket
 }
 
-// Meta is the meta group.
+// Meta is the status of the meta group.
 type Meta struct {
 	Leader    string   `json:"leader"`
 	Term      uint64   `json:"term"`
@@ -49,7 +49,7 @@ type Member struct {
 	Zone    string `json:"zone"`
 	Alive   bool   `json:"alive"`
 	Drained bool   `json:"drained"`
-	Level   uint64 `json:"level"` // the highest that its build knows
+	Level   uint64 `json:"level"` // the highest level that the member supports
 }
 
 // Group is a queue group, as the node's replica knows it. Without a replica on the node, Term, Last, Applied and Level are 0.
@@ -57,27 +57,27 @@ type Group struct {
 	ID        uint64   `json:"id"`
 	Leader    string   `json:"leader"`
 	Replicas  []string `json:"replicas"`
-	Target    []string `json:"target"` // what the replicas shall be
+	Target    []string `json:"target"` // the desired replica set
 	Preferred string   `json:"preferred"`
-	Size      int      `json:"size"` // how many there shall be once there are as many nodes
+	Size      int      `json:"size"` // the desired number of replicas, given enough nodes
 	Term      uint64   `json:"term"`
-	Last      uint64   `json:"last"`    // index of the log's end
-	Applied   uint64   `json:"applied"` // index that is applied
-	Level     uint64   `json:"level"`   // that is turned on in its log
-	Damaged   string   `json:"damaged"` // why the replica here is closed, to be rebuilt by the others; "": it is not
+	Last      uint64   `json:"last"`    // last log index
+	Applied   uint64   `json:"applied"` // last applied index
+	Level     uint64   `json:"level"`   // the group's active level
+	Damaged   string   `json:"damaged"` // why the local replica is closed and awaits a rebuild; empty if it is healthy
 }
 
-// Queue is a queue and where it is led.
+// Queue describes the placement of a queue.
 type Queue struct {
 	VHost  string `json:"vhost"`
 	Name   string `json:"name"`
 	ID     uint64 `json:"id"`
-	Group  uint64 `json:"group"` // 0: in the memory of Home
+	Group  uint64 `json:"group"` // 0 for a transient queue, which lives on the node Home
 	Home   string `json:"home"`
 	Leader string `json:"leader"`
 }
 
-// Role is the node's part in the meta group.
+// Role returns the node's role in the meta group.
 func (s *Status) Role() string {
 	switch {
 	case s.Meta.Leader == s.ID:
@@ -88,7 +88,7 @@ func (s *Status) Role() string {
 	return "meta group non-voter"
 }
 
-// Led tells whether there are queue groups and each has a leader.
+// Led reports whether queue groups exist and each has a leader.
 func (s *Status) Led() bool {
 	return len(s.Groups) > 0 && !slices.ContainsFunc(s.Groups, func(g Group) bool { return g.Leader == "" })
 }
@@ -106,7 +106,7 @@ func (s *Status) Leads() (n int) {
 // Get asks the node that runs on the data directory dir.
 func Get(ctx context.Context, dir string) (*Status, error) { return NewClient(dir).Status(ctx) }
 
-// Status asks the node about itself.
+// Status fetches the node's status.
 func (c *Client) Status(ctx context.Context) (*Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -6,14 +6,14 @@ import (
 	"net/http"
 )
 
-// Self is the little that a node says of itself at once, however much it holds.
+// Self is a minimal node status, whose cost does not depend on the number of queues.
 type Self struct {
 	Name  string `json:"name"`
-	Ready bool   `json:"ready"` // serves clients
+	Ready bool   `json:"ready"` // whether the node serves clients
 	PID   int    `json:"pid"`
 }
 
-// Self asks the node who it is.
+// Self fetches the node's minimal status.
 func (c *Client) Self(ctx context.Context) (*Self, error) {
 	var s Self
 	if c.IsLocal() {
@@ -34,18 +34,18 @@ func (c *Client) Self(ctx context.Context) (*Self, error) {
 	return &s, err
 }
 
-// Credentials are what a login is tried with.
+// Credentials are the input of Authenticate.
 type Credentials struct {
 	Username string `json:"username"`
 	Password string `json:"password"`
 }
 
-// Authenticate tries a login. What is refused is a Refusal with the reason.
+// Authenticate checks credentials. If they are rejected, the error is a Refusal with the reason.
 func (c *Client) Authenticate(ctx context.Context, who Credentials) error {
 	return c.Post(ctx, Path("warren", "authenticate"), who, nil)
 }
 
-// Setting is one that the node was started with.
+// Setting is one configuration value that the node was started with.
 type Setting struct {
 	Key   string `json:"key"`
 	Value string `json:"value"`
@@ -55,6 +55,6 @@ type Setting struct {
 // Renewal is the request body of /reset and /join. The response is empty if the node restarts, and is a
 // human-readable message if there is nothing to do.
 type Renewal struct {
-	Force bool   `json:"force,omitempty"` // of a reset
-	Other string `json:"other,omitempty"` // the node whose cluster is joined
+	Force bool   `json:"force,omitempty"` // applies only to a reset
+	Other string `json:"other,omitempty"` // a member of the cluster to join
 }

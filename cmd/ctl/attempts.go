@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// attemptCommands are about clients that try to log in.
+// attemptCommands returns the commands for authentication attempt statistics.
 func attemptCommands() []*command {
 	var bySource bool
 	return []*command{

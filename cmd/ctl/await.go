@@ -12,7 +12,6 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// awaitCommands wait for what others have begun.
 func awaitCommands() []*command {
 	var process int
 	return []*command{

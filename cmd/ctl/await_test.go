@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// Before a node listens nobody can tell which folder is its own.
+// A node's data directory cannot be identified until the node listens on its socket.
 func TestWhoWaitsForANodeLooksForItAgain(t *testing.T) {
 	t.Setenv("WARREN_DATA", "")
 	t.Chdir(t.TempDir())
@@ -21,7 +21,7 @@ func TestWhoWaitsForANodeLooksForItAgain(t *testing.T) {
 		code <- ended
 	}()
 	lines := bufio.NewReader(said)
-	if _, err := lines.ReadString('\n'); err != nil { // it waits for the file
+	if _, err := lines.ReadString('\n'); err != nil { // the command is now waiting for the file
 		t.Fatal(err)
 	}
 	if err := os.Mkdir("data", 0o755); err != nil {

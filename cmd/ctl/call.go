@@ -13,12 +13,12 @@ type call struct {
 	*command
 	ctx     context.Context
 	node    *control.Client
-	changed func(flag string) bool // tells whether a flag was given
+	changed func(flag string) bool // reports whether a flag was given
 
-	name string // of the node, once it has been asked for
+	name string // cached result of nodeName
 }
 
-// banner says what is being done, unless that would be in a script's way.
+// banner prints an informational line, unless the output is quiet or machine-readable.
 func (c *call) banner(format string, args ...any) {
 	if !c.terse() && !c.machineReadable() {
 		fmt.Fprintln(c.Out, printable(fmt.Sprintf(format, args...)))
@@ -28,10 +28,10 @@ func (c *call) banner(format string, args ...any) {
 // warn writes a warning to standard error, even with --quiet.
 func (c *call) warn(text string) { fmt.Fprintln(c.Err, "Warning:", printable(text)) }
 
-// terse: no informational lines.
+// terse reports whether informational lines are suppressed.
 func (c *call) terse() bool { return c.quiet || c.silent }
 
-// nodeName is the name of the node that is asked.
+// nodeName returns the name of the target node.
 func (c *call) nodeName() (string, error) {
 	if c.name == "" {
 		self, err := c.node.Self(c.ctx)
@@ -43,7 +43,7 @@ func (c *call) nodeName() (string, error) {
 	return c.name, nil
 }
 
-// succeeded ends a command that has nothing to show.
+// succeeded finishes a command that has no result to print.
 func (c *call) succeeded(err error) error {
 	if err != nil || c.formatter != "json" {
 		return err

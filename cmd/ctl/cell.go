@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 )
 
-// cell writes a value as rabbitmqctl's tables do, where lists and objects are Erlang's.
+// cell formats a value as rabbitmqctl's tables do, with lists and objects in Erlang syntax.
 func cell(v any) string {
 	switch v := v.(type) {
 	case nil:
@@ -19,7 +19,7 @@ func cell(v any) string {
 		return escape(v)
 	case bool:
 		return strconv.FormatBool(v)
-	case float64: // of JSON: most are whole
+	case float64: // JSON numbers decode as floats, but most are integers
 		return strconv.FormatFloat(v, 'f', -1, 64)
 	case []any:
 		parts := make([]string, len(v))
@@ -37,7 +37,7 @@ func cell(v any) string {
 	return fmt.Sprint(v)
 }
 
-// inner is cell for what is in an object: texts are quoted there.
+// inner is like cell for a nested value, and quotes strings.
 func inner(v any) string {
 	if s, ok := v.(string); ok {
 		return strconv.Quote(s)
@@ -45,7 +45,7 @@ func inner(v any) string {
 	return cell(v)
 }
 
-// escape keeps a text in its cell.
+// escape escapes the characters that would break a table's layout.
 func escape(s string) string {
 	return strings.NewReplacer("\\", `\\`, "\t", `\t`, "\n", `\n`, "\r", `\r`).Replace(s)
 }

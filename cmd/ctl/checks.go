@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// checkCommands are health checks: what fails exits with 69.
+// checkCommands returns the health checks. A failed check exits with code 69.
 func checkCommands() []*command {
 	return []*command{
 		{
@@ -123,7 +123,7 @@ func notBooted(name string) string {
 	return fmt.Sprintf("RabbitMQ on node %s is not running or has not fully booted yet (check with is_booting)", name)
 }
 
-// passed ends a check in words that -s leaves out.
+// passed reports a successful check. The -s flag suppresses the text.
 func (c *call) passed(text string, v map[string]any) error {
 	if v == nil {
 		v = map[string]any{}
@@ -135,7 +135,7 @@ func (c *call) passed(text string, v map[string]any) error {
 	return c.printResult(text, v)
 }
 
-// failed ends a check that did not pass.
+// failed returns the error for a failed check.
 func (c *call) failed(text string, v map[string]any) error {
 	v["result"], v["message"] = "error", text
 	if c.silent {
@@ -159,7 +159,7 @@ func isCommand(name, short, banner string, is func(*control.Self) (bool, string)
 	}
 }
 
-// alarms are those of all nodes, or of the one that is asked.
+// alarms returns the alarms of all nodes, or only of the target node if local is true.
 func (c *call) alarms(local bool) (name string, list []alarm, err error) {
 	if name, err = c.nodeName(); err != nil {
 		return "", nil, err

@@ -11,12 +11,12 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// clusterStatus is all that cluster_status tells.
+// clusterStatus is the result of cluster_status.
 type clusterStatus struct {
 	overview
 	nodes   []nodeJSON
 	flags   []row
-	control *control.Status // nil: who asks is no administrator
+	control *control.Status // nil if the user is not an administrator
 
 	tolerance *failureTolerance // nil: not known
 	clocks    nodeClocks
@@ -68,7 +68,7 @@ func (s *clusterStatus) reconcileLiveness() {
 	}
 }
 
-// text has rabbitmqctl's sections and, after them, what Warren has besides.
+// text renders rabbitmqctl's sections, followed by Warren's own.
 func (s *clusterStatus) text() string {
 	var tags, all, running, versions, cores, maintained, listeners, flags []string
 	for _, tag := range slices.Sorted(maps.Keys(s.ClusterTags)) {
@@ -141,10 +141,10 @@ func writeReplication(b *strings.Builder, s *control.Status, health string) {
 		}
 		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\n", g.ID, name(g.Leader), name(g.Preferred), strings.Join(replicas, " "), applied)
 	}
-	w.Flush() // into memory
+	w.Flush() // writing to a strings.Builder cannot fail
 }
 
-// document has what scripts ask rabbitmqctl's for, and what Warren knows besides.
+// document returns rabbitmqctl's machine-readable fields, and Warren's own.
 func (s *clusterStatus) document() any {
 	all := struct {
 		*control.Status

@@ -8,8 +8,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// A node that was killed a moment ago still counts in gossip, and was there when listeners were
-// asked for.
+// A node that was just killed is still alive in gossip, and can still appear in the list of listeners.
 func TestClusterStatusDoesNotContradictItself(t *testing.T) {
 	at := func(name string) []listener { return []listener{{Node: name, Protocol: "amqp", Port: 5672}} }
 	s := clusterStatus{

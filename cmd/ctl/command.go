@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// command is one command, under the name that RabbitMQ's tools have for it.
+// command describes one subcommand. Names follow RabbitMQ's tools.
 type command struct {
 	use     string // usage line, which starts with the name
 	alias   string
@@ -26,7 +26,6 @@ type command struct {
 	run   func(c *call, args []string) error
 }
 
-// name is the command's name.
 func (c *command) name() string {
 	name, _, _ := strings.Cut(c.use, " ")
 	return name
@@ -72,7 +71,7 @@ func sections() []section {
 // hasStubs reports whether the section's commands only print an explanation.
 func (s section) hasStubs() bool { return s == noEffect || s == notSupported }
 
-// commands makes all that the tool has under its name, each with flags of its own.
+// commands returns the commands available under the tool's program name, each with fresh flags.
 func (t *Tool) commands() []*command {
 	return slices.DeleteFunc(allCommands(), func(c *command) bool { return !t.has(c) })
 }

@@ -17,9 +17,9 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// fake is a node that answers as it is told, and remembers what it was asked.
+// fake is a node that sends canned responses and records the requests.
 type fake struct {
-	answers map[string]string // "METHOD path" to the body; a leading number is the status
+	answers map[string]string // response body by "METHOD path"; a leading number is the status code
 	asked   []string
 }
 
@@ -77,7 +77,6 @@ func serve(t *testing.T, h http.Handler) (dir string) {
 	return dir
 }
 
-// result is what came of a command.
 type result struct {
 	out, err string
 	code     int
@@ -102,9 +101,9 @@ const welcome = "Done. Don't forget to grant the user permissions to some virtua
 func TestCommandsAskWhatTheyShould(t *testing.T) {
 	const missing = `404 {"error":"Object Not Found","reason":"Not Found"}`
 	for _, c := range []struct {
-		args    string // split at spaces; _ stands for an empty one
+		args    string // split at spaces; _ stands for an empty argument
 		answers map[string]string
-		asked   string // lines
+		asked   string // the expected requests, one per line
 		out     string
 	}{
 		{"add_vhost a/b --description d --tags x,y", nil,
@@ -174,7 +173,7 @@ func TestCommandsAskWhatTheyShould(t *testing.T) {
 	}
 }
 
-// All that there is to say of 100,000 queues takes two gigabytes here.
+// Fetching every field of 100,000 queues would take the tool 2 GB of memory.
 func TestListsAskForTheirColumnsAlone(t *testing.T) {
 	for args, want := range map[string]string{
 		"list_queues name oldest_message_age": "vhost,name,state,leader,name,oldest_ready_at,oldest_unacknowledged_at",
@@ -240,7 +239,7 @@ func TestListings(t *testing.T) {
 		{"list_vhost_limits -q", map[string]string{"GET /api/vhost-limits/%2F": `[{"vhost":"/","value":{"max-queues":1}}]`}, "{\"max-queues\":1}\n"},
 	} {
 		r := run(t, (&fake{answers: c.answers}).serve(t), strings.Fields(c.args)...)
-		want := strings.ReplaceAll(c.want, "q\t\t[]\t\n", "q\t\t\t\n") // what is not told is empty
+		want := strings.ReplaceAll(c.want, "q\t\t[]\t\n", "q\t\t\t\n") // a missing field is an empty cell
 		if r.code != 0 || r.out != want {
 			t.Errorf("%s: %d %s\n%q\nwant\n%q", c.args, r.code, r.err, r.out, want)
 		}
@@ -299,7 +298,6 @@ func TestWhatFailsHasRabbitMQsExitCode(t *testing.T) {
 	}
 }
 
-// What a command's usage says it takes, it takes.
 func TestFlagsOfUsageAreThere(t *testing.T) {
 	flag := regexp.MustCompile(`--([a-z-]+)`)
 	checked := 0
@@ -310,7 +308,7 @@ func TestFlagsOfUsageAreThere(t *testing.T) {
 			c.flags(known)
 		}
 		for _, name := range flag.FindAllStringSubmatch(c.use, -1) {
-			if checked++; known.Lookup(name[1]) == nil && !c.section.hasStubs() { // where any flag is passed over
+			if checked++; known.Lookup(name[1]) == nil && !c.section.hasStubs() { // stubs accept any flag
 				t.Errorf("%s: no flag %s", c.use, name[0])
 			}
 		}

@@ -13,10 +13,10 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// completionTime bounds what a person waits for after a press of the tab key.
+// completionTime limits how long tab completion waits for the node.
 const completionTime = 2 * time.Second
 
-// completions sets what completes the values of global options.
+// completions registers the completion functions of the global flags.
 func (t *Tool) completions(root *cobra.Command) {
 	for flag, kind := range map[string]string{"vhost": "vhost", "node": "node"} {
 		_ = root.RegisterFlagCompletionFunc(flag, func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
@@ -27,10 +27,10 @@ func (t *Tool) completions(root *cobra.Command) {
 		[]string{"table", "pretty_table", "json", "csv", "erlang"}, cobra.ShellCompDirectiveNoFileComp))
 }
 
-// placeholder is an argument in a usage: <username>, or <column> in brackets.
+// placeholder matches an argument in a usage line, such as <username>.
 var placeholder = regexp.MustCompile(`<([^>]+)>`)
 
-// completer completes a command's arguments by what its usage calls them.
+// completer completes a command's arguments according to their placeholder names.
 func (t *Tool) completer(c *command) cobra.CompletionFunc {
 	return func(_ *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
 		kinds := c.arguments()
@@ -50,7 +50,7 @@ func completable(names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return strings.ContainsFunc(name, isControl) })
 }
 
-// arguments are the placeholders of a usage that are no option's.
+// arguments returns the placeholders of the positional arguments.
 func (c *command) arguments() []string {
 	use := regexp.MustCompile(`--?[a-z-]+[ =]"?<[^>]*>|\[--?[^\]]*\]`).ReplaceAllString(c.use, "")
 	var kinds []string
@@ -60,8 +60,7 @@ func (c *command) arguments() []string {
 	return kinds
 }
 
-// known lists what there is of a kind, or only what begins as a word is begun; nothing, if the
-// node does not tell in time.
+// known returns candidate names of the given kind for the prefix begun, or nil if the node does not respond in time.
 func (t *Tool) known(kind string, c *command, begun string) []string {
 	path := map[string][]string{
 		"username": {"users"}, "vhost": {"vhosts"}, "queue": {"queues", t.vhost}, "queue_name": {"queues", t.vhost}, "stream": {"queues", t.vhost},
@@ -99,8 +98,8 @@ func (t *Tool) known(kind string, c *command, begun string) []string {
 	return names
 }
 
-// manyNames are those of a long list that begin so: all, or as many from both ends of their order.
-// A shell goes on with what these have in common, and so have all between them.
+// manyNames returns the names with the prefix begun. If there are too many, it returns the first and last in sort
+// order. Their common prefix, which the shell completes to, equals that of all the names.
 func manyNames(ctx context.Context, node *control.Client, path, begun string) (names []string) {
 	query := url.Values{
 		"columns": {"name"}, "disable_stats": {"true"}, "sort": {"name"}, "page": {"1"}, "page_size": {"100"},

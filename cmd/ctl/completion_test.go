@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Of 100,000 queues a shell is told both ends of their order.
+// With 100,000 queues, completion offers only the first and last names in sort order.
 func TestOfManyNamesTheEndsAreTold(t *testing.T) {
 	dir := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		q := r.URL.Query()

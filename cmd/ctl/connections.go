@@ -108,7 +108,7 @@ func (c *call) closeAll(explanation string, o closing) error {
 	return c.printValue(fmt.Sprintf("Closed %d connections", closed))
 }
 
-// pause waits, unless the command's time ends first.
+// pause sleeps for d, or until the command times out.
 func (c *call) pause(d time.Duration) error {
 	if !wait.Sleep(c.ctx, d) {
 		return c.ctx.Err()

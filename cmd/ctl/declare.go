@@ -14,12 +14,12 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// declareCommands make what clients make, as rabbitmqadmin does. rabbitmqctl has none of them.
+// declareCommands returns the commands that manage queues, exchanges and bindings, like rabbitmqadmin's.
 func declareCommands() []*command {
 	return []*command{declareQueue(), declareExchange(), deleteExchange(), declareBinding(), deleteBinding(), publishCommand()}
 }
 
-// declared are the options that queues and exchanges have in common.
+// declared holds the flags that queues and exchanges have in common.
 type declared struct {
 	transient, autoDelete bool
 	arguments             string
@@ -31,7 +31,7 @@ func (d *declared) flags(f *pflag.FlagSet) {
 	f.StringVar(&d.arguments, "arguments", "{}", "optional arguments (x-arguments), as a JSON object")
 }
 
-// body is what the API takes, with the given arguments after those of the command line.
+// body builds the request body, adding more to the arguments from the command line.
 func (d *declared) body(more map[string]any) (map[string]any, error) {
 	given, err := parseObject(d.arguments)
 	if err != nil {
@@ -132,7 +132,7 @@ func deleteExchange() *command {
 	}
 }
 
-// binding are the options that name one.
+// binding holds the flags that identify a binding.
 type binding struct {
 	key, arguments string
 	toExchange     bool
@@ -144,7 +144,7 @@ func (b *binding) flags(f *pflag.FlagSet) {
 	f.BoolVar(&b.toExchange, "to-exchange", false, "treat <destination> as an exchange instead of a queue")
 }
 
-// path is where the bindings between the two ends are.
+// path returns the API path of the bindings between a source and a destination.
 func (b *binding) path(vhost string, ends []string) string {
 	kind := "q"
 	if b.toExchange {

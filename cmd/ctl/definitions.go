@@ -64,7 +64,7 @@ func checkFormat(format string) error {
 	return badArgument("Bad argument: Format should be either json or erlang")
 }
 
-// definitionsPath is where those of a virtual host are, or all ("").
+// definitionsPath returns the API path of a virtual host's definitions, or of all definitions if vhost is empty.
 func definitionsPath(vhost string) string {
 	if vhost == "" {
 		return control.Path("definitions")
@@ -87,7 +87,7 @@ func (c *call) export(path, vhost string) error {
 		_, err = fmt.Fprintln(c.Out, printableJSON(strings.TrimSpace(string(b))))
 		return err
 	}
-	if err := os.WriteFile(path, b, 0o600); err != nil { // there are hashes of passwords in it
+	if err := os.WriteFile(path, b, 0o600); err != nil { // the file contains password hashes
 		return &failure{code: exitData, text: fmt.Sprintf("Could not write to file %s: %v", path, errors.Unwrap(err))}
 	}
 	return nil
@@ -164,7 +164,7 @@ func noteLines(notes []defs.ImportNote, count int) (lines []string) {
 	return lines
 }
 
-// queuesIn counts the queues of a file of definitions: they take the time.
+// queuesIn counts the queues in a definitions file, which dominate the import time.
 func queuesIn(b []byte) int {
 	var d struct{ Queues []json.RawMessage }
 	if json.Unmarshal(b, &d) != nil {
@@ -173,7 +173,7 @@ func queuesIn(b []byte) int {
 	return len(d.Queues)
 }
 
-// countQueues counts those that there are.
+// countQueues returns the number of existing queues.
 func (c *call) countQueues() (int, error) {
 	var overview struct {
 		Totals struct{ Queues int } `json:"object_totals"`

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// deprecationCommands tell who comes from RabbitMQ what it gives up, or has given up. All of it works here.
+// deprecationCommands returns the commands that report features deprecated in RabbitMQ. Warren still supports them.
 func deprecationCommands() []*command {
 	return []*command{
 		{
@@ -41,7 +41,7 @@ func deprecationCommands() []*command {
 	}
 }
 
-// deprecated names what is used of that, in order.
+// deprecated returns the sorted names of the deprecated features in use.
 func (c *call) deprecated() (names []string, err error) {
 	var used []struct{ Name string }
 	err = c.node.Get(c.ctx, control.Path("deprecated-features", "used"), &used)

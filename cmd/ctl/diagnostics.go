@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// healthy asks for one of the API's health checks: whether it passes, and why not.
+// healthy runs a health check of the HTTP API.
 func (c *call) healthy(path ...string) (ok bool, reason string, err error) {
 	_, err = c.node.Read(c.ctx, control.Path(append([]string{"health", "checks"}, path...)...))
 	if r, refused := errors.AsType[*control.Refusal](err); refused && r.Code == http.StatusServiceUnavailable {
@@ -24,7 +24,7 @@ func (c *call) healthy(path ...string) (ok bool, reason string, err error) {
 	return err == nil, "", err
 }
 
-// expiringCertificates are the files that a failed check names, a line each; none if it has failed for another reason.
+// expiringCertificates returns one line per certificate file in a failed check, or "" if it failed for another reason.
 func expiringCertificates(body []byte) (lines string) {
 	var check struct {
 		Expired []struct {
@@ -47,7 +47,7 @@ func expiringCertificates(body []byte) (lines string) {
 	return lines
 }
 
-// diagnosticCommands are further ones of rabbitmq-diagnostics.
+// diagnosticCommands returns the remaining commands of rabbitmq-diagnostics.
 func diagnosticCommands() []*command {
 	var within int
 	var unit string
@@ -133,7 +133,7 @@ func diagnosticCommands() []*command {
 	}
 }
 
-// healthCheck makes a command of one of the API's.
+// healthCheck returns a command that runs a health check of the HTTP API.
 func healthCheck(name string, of programs, short, banner, passed string, path ...string) *command {
 	return &command{
 		use: name, section: healthChecks, tools: of, short: short,

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/cmd/encrypted"
 )
 
-// encryptionCommands make and read the encrypted values of files of settings.
+// encryptionCommands returns the commands that encrypt and decrypt configuration values.
 func encryptionCommands() []*command {
 	const arguments = " value passphrase [--cipher <cipher>] [--hash <hash>] [--iterations <iterations>]"
 	const asked = "Omitted arguments are read from standard input, one per line."
@@ -74,7 +74,7 @@ func (c *call) decryptValue(args []string, key encrypted.Key) error {
 	return c.printResult(plain.Literal(), plain.Text)
 }
 
-// valueAndPassphrase returns the first, and completes key with the second.
+// valueAndPassphrase returns the value argument, and stores the passphrase in key.
 func (c *call) valueAndPassphrase(args []string, key *encrypted.Key) (value encrypted.Term, err error) {
 	if err := key.Validate(); err != nil {
 		return value, badArgument("Bad argument: " + err.Error())
@@ -87,7 +87,7 @@ func (c *call) valueAndPassphrase(args []string, key *encrypted.Key) (value encr
 		args = append(args, line)
 	}
 	key.Passphrase = args[1]
-	if key.Passphrase == "" { // to a node that is none
+	if key.Passphrase == "" { // a node treats an empty passphrase as unset
 		return value, badArgument("Bad argument: the passphrase is empty")
 	}
 	if value, err = encrypted.ParseTerm(args[0]); err != nil {

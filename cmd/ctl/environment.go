@@ -81,7 +81,7 @@ func cipherSuites() *command {
 	}
 }
 
-// suiteText is a cipher suite as OpenSSL names it, or as Erlang shows its parts.
+// suiteText formats a cipher suite in OpenSSL or Erlang notation.
 func suiteText(s *tls.CipherSuite, format string) string {
 	if format == "openssl" {
 		return tlsfiles.OpenSSLName(s.Name)
@@ -128,7 +128,7 @@ func metadataRows(s *control.Status) []row {
 	return rows
 }
 
-// report runs the commands that show something, one after the other, with all columns.
+// report runs the status and list commands in turn, with all columns.
 func (c *call) report() error {
 	names, err := c.names("vhosts")
 	if err != nil {

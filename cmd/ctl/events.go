@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// eventCommand shows what the audit has, as RabbitMQ shows its events.
+// eventCommand returns the command that streams the audit log in the format of RabbitMQ's events.
 func eventCommand() *command {
 	var duration int
 	var pattern string
@@ -38,13 +38,13 @@ func eventCommand() *command {
 	}
 }
 
-// changes are the newest of the audit, the last one first.
+// changes returns the latest audit entries, newest first.
 func (c *call) changes() (list []json.RawMessage, err error) {
 	err = c.node.Get(c.ctx, control.Path("warren", "audit"), &list)
 	return list, err
 }
 
-// followEvents shows what is new in the audit, for a time.
+// followEvents prints new audit entries for the duration d.
 func (c *call) followEvents(wanted *regexp.Regexp, d time.Duration) error {
 	over := time.NewTimer(d)
 	defer over.Stop()
@@ -82,7 +82,7 @@ func (c *call) showEvent(line json.RawMessage, wanted *regexp.Regexp) error {
 		At                    int64
 		Who, From, What, Node string
 		Details               map[string]string
-		Changes               []map[string]string // that share the line
+		Changes               []map[string]string // the changes that this audit entry combines
 	}
 	if err := decode(line, &change); err != nil {
 		return err
@@ -109,7 +109,7 @@ func (c *call) showEvent(line json.RawMessage, wanted *regexp.Regexp) error {
 	return nil
 }
 
-// decode reads JSON that a node has sent.
+// decode parses a JSON response from a node.
 func decode(b []byte, into any) error {
 	if err := json.Unmarshal(b, into); err != nil {
 		return fmt.Errorf("cannot parse the node's response: %w", err)

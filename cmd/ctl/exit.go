@@ -9,25 +9,25 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// The exit codes of rabbitmqctl, which are sysexits(3)'s.
+// The exit codes of rabbitmqctl, which follow sysexits(3).
 const (
 	exitUsage       = 64 // invalid usage, or an unsupported command
-	exitData        = 65 // it names what does not exist
-	exitNoUser      = 67 // it names a user that does not exist
-	exitUnavailable = 69 // no node answers, it refuses, or a check fails
-	exitSoftware    = 70 // something is there already, or went wrong here
-	exitTempFail    = 75 // it took too long
-	exitNoPerm      = 77 // the node does not know the user, or grants it nothing
+	exitData        = 65 // a named object does not exist
+	exitNoUser      = 67 // a named user does not exist
+	exitUnavailable = 69 // the node is unreachable or refuses the request, or a check failed
+	exitSoftware    = 70 // the object already exists, or the tool itself failed
+	exitTempFail    = 75 // timeout
+	exitNoPerm      = 77 // authentication or authorization failed
 
-	exitInterrupted = 130 // as shells have it
+	exitInterrupted = 130 // the shell convention for SIGINT
 )
 
 // failure is an error with its exit code.
 type failure struct {
 	code int
 	text string
-	bare bool // nothing is put before the text
-	json any  // said instead by the formatter json
+	bare bool // print the text without a prefix
+	json any  // replaces the text with --formatter json
 }
 
 func (f *failure) Error() string { return f.text }
@@ -46,17 +46,17 @@ func (f *failure) output(formatter string) string {
 	return "Error:\n" + f.text
 }
 
-// misuse is an argument that is not what the command takes.
+// misuse is a usage error in a command's arguments.
 type misuse string
 
 func (m misuse) Error() string { return string(m) }
 
-// badArgument is the same, where RabbitMQ calls it bad data.
+// badArgument is an invalid argument that rabbitmqctl reports as a data error.
 type badArgument string
 
 func (b badArgument) Error() string { return string(b) }
 
-// failureOf gives any error its code and its text.
+// failureOf maps an error to an exit code and a message.
 func (t *Tool) failureOf(err error) *failure {
 	if f, ok := errors.AsType[*failure](err); ok {
 		return f
@@ -77,18 +77,18 @@ func (t *Tool) failureOf(err error) *failure {
 		if r.Code == http.StatusUnauthorized || r.Code == http.StatusForbidden {
 			return &failure{code: exitNoPerm, text: r.Reason}
 		}
-		return &failure{code: exitUnavailable, text: r.Reason} // what rabbitmqctl makes of most errors of a node
+		return &failure{code: exitUnavailable, text: r.Reason} // rabbitmqctl's code for most server errors
 	}
 	return &failure{code: exitSoftware, text: err.Error()}
 }
 
-// isMissing says that the node knows no such thing.
+// isMissing reports whether err is a "not found" response.
 func isMissing(err error) bool {
 	r, ok := errors.AsType[*control.Refusal](err)
 	return ok && r.Code == http.StatusNotFound
 }
 
-// isBad says that the node refused what it was given.
+// isBad reports whether err is a "bad request" response with the given reason.
 func isBad(err error, reason string) bool {
 	r, ok := errors.AsType[*control.Refusal](err)
 	return ok && r.Code == http.StatusBadRequest && r.Reason == reason

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 )
 
-// jsonRows is an array with a row a line, the columns in their order.
+// jsonRows returns a JSON array with one row per line, keeping the column order.
 func jsonRows(columns []string, rows []row) (string, error) {
 	var b strings.Builder
 	b.WriteString("[\n")
@@ -37,7 +37,7 @@ func jsonRows(columns []string, rows []row) (string, error) {
 	return b.String(), nil
 }
 
-// encode leaves <, > and & as they are.
+// encode marshals JSON without escaping <, > and &.
 func encode(v any) ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
@@ -81,10 +81,10 @@ func withoutFormula(text string) string {
 	return text
 }
 
-// erlangLine is how long a line of Erlang's gets before it is broken.
+// erlangLine is the width at which Erlang output wraps.
 const erlangLine = 80
 
-// erlangRows is a list of property lists.
+// erlangRows formats rows as a list of Erlang property lists.
 func erlangRows(columns []string, rows []row) string {
 	lists := make([]string, len(rows))
 	for i, r := range rows {
@@ -100,7 +100,7 @@ func erlangRows(columns []string, rows []row) string {
 	return "[" + strings.Join(lists, ",\n ") + "]\n"
 }
 
-// prettyRows draws the lines of a table around it.
+// prettyRows formats rows as a table with borders.
 func prettyRows(columns []string, rows []row) string {
 	if len(rows) == 0 {
 		return ""

@@ -21,7 +21,7 @@ func (t *Tool) overview() string {
 		"\nAvailable commands:\n" + t.list(false) + "\n" + strings.TrimSuffix(wrap(outro, "", ""), "\n")
 }
 
-// inSection are those of a section, by name.
+// inSection returns the commands of a section, sorted by name.
 func inSection(all []*command, s section) []*command {
 	in := slices.DeleteFunc(slices.Clone(all), func(c *command) bool { return c.section != s })
 	slices.SortFunc(in, func(a, b *command) int { return cmp.Compare(a.name(), b.name()) })
@@ -166,14 +166,14 @@ func (t *Tool) commandNames(prefix string) []string {
 	return names
 }
 
-// helpCommands are those that ask no node.
+// helpCommands returns the commands that need no node.
 func helpCommands() []*command {
 	return []*command{
 		{
 			use: "version", section: help, tools: inBoth | inPlugins, short: "Shows the version of this tool", offline: true,
 			run: func(c *call, _ []string) error {
 				version := c.Version
-				if IsProgram(c.Program) { // scripts compare it with RabbitMQ's
+				if IsProgram(c.Program) { // scripts expect a RabbitMQ version number
 					version = management.RabbitMQVersion
 				}
 				return c.printResult(version, map[string]any{"version": version})

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// joiningCommands make a cluster of nodes that were started each on its own, and take one out again.
+// joiningCommands returns the commands that join separately started nodes into a cluster, or reset a node.
 func joiningCommands() []*command {
 	return []*command{
 		{

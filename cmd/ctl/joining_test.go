@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 )
 
-// A script that makes a cluster does no harm to one that its seeds have made, and that is in use.
+// A RabbitMQ clustering script must not harm a running cluster that was formed from seeds.
 func TestAMemberWithSeedsComesBackFromAReset(t *testing.T) {
 	nodes := startNodes(t, "a", "b")
 	a, b := nodes[0], nodes[1]
@@ -21,7 +21,7 @@ func TestAMemberWithSeedsComesBackFromAReset(t *testing.T) {
 	b.until(t, "q\t1\n", "list_queues", "name", "messages")
 }
 
-// With its definitions a node that was reset would not be empty, and could not join.
+// A reset node must delay loading its definitions, because only an empty node can join a cluster.
 func TestDefinitionsComeAgainWithStartApp(t *testing.T) {
 	n := startNodesWith(t, node.Config{Definitions: func(context.Context) ([]node.Definitions, error) {
 		return []node.Definitions{{Name: "file", Text: []byte(`{"vhosts":[{"name":"/"}],"queues":[{"vhost":"/","name":"q","durable":true}]}`)}}, nil

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// lifecycleCommands stop a node, or what it does for clients.
+// lifecycleCommands returns the commands that stop a node or take it out of service.
 func lifecycleCommands() []*command {
 	var idempotent bool
 	wait := true
@@ -89,8 +89,7 @@ func adminCommand(name string, of programs, in section, short, banner string, do
 func drain(c *call) error  { return c.maintain(http.MethodPut) }
 func revive(c *call) error { return c.maintain(http.MethodDelete) }
 
-// maintain asks for the maintenance of the node that --node names in the cluster of --url, or of
-// the one that is asked.
+// maintain changes the maintenance mode of the target node. With --url, --node can select another cluster member.
 func (c *call) maintain(method string) error {
 	name, err := c.targetNodeName()
 	if err != nil {
@@ -136,7 +135,7 @@ func (c *call) targetNodeName() (string, error) {
 func (c *call) stop(wait bool) error {
 	err := c.node.Post(c.ctx, "/stop", nil, nil)
 	if errors.Is(err, control.ErrUnreachable) && c.ctx.Err() == nil {
-		err = nil // it has ended before it could say so
+		err = nil // the node exited before it could respond
 	}
 	if err != nil || !wait || c.dryRun {
 		return err
@@ -147,7 +146,7 @@ func (c *call) stop(wait bool) error {
 	})
 }
 
-// stopped is succeeded for a node that cannot be asked for its name any more.
+// stopped is like succeeded, but does not ask the stopped node for its name.
 func (c *call) stopped(err error) error {
 	if err != nil || c.formatter != "json" {
 		return err

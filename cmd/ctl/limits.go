@@ -10,7 +10,6 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// The limits that there are.
 func vhostLimits() []string { return append([]string{"max-connections", "max-queues"}, quotas()...) }
 func userLimits() []string  { return append([]string{"max-connections", "max-channels"}, quotas()...) }
 func quotas() []string {
@@ -63,7 +62,7 @@ func limitCommands() []*command {
 	}
 }
 
-// setLimits sets those of a JSON document, and lifts those of all that it does not name.
+// setLimits sets the limits in a JSON document, and clears the limits that it omits.
 func (c *call) setLimits(document, kind, of string, all []string, missing error) error {
 	limits, err := parseObject(document)
 	if err != nil {
@@ -94,7 +93,7 @@ func orMissing(err, missing error) error {
 	return err
 }
 
-// listLimits shows limits as the JSON document that sets them.
+// listLimits returns a command that prints limits in the JSON format used to set them.
 func listLimits(use, of string, in section) *command {
 	var global bool
 	name := "guest"
@@ -134,7 +133,7 @@ func listLimits(use, of string, in section) *command {
 			if len(found) == 0 && of == "user" {
 				return c.printResult("{}", map[string]any{})
 			}
-			if len(found) == 0 { // an empty line, which Ansible's module reads
+			if len(found) == 0 { // Ansible's module expects an empty line
 				return c.printResult("", []any{})
 			}
 			for _, f := range found {

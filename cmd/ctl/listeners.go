@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// listenerCommands ask where the node listens, and whether clients are served there.
+// listenerCommands returns the commands that list and check a node's listeners.
 func listenerCommands() []*command {
 	var address string
 	return []*command{
@@ -92,7 +92,6 @@ func listenerCommands() []*command {
 	}
 }
 
-// listener is where a node can be reached.
 type listener struct {
 	Node      string `json:"node"`
 	Protocol  string `json:"protocol"`
@@ -112,7 +111,7 @@ func (l listener) interfaceAddress() string {
 	return l.IPAddress
 }
 
-// purpose is what a protocol is called in a sentence.
+// purpose returns the human-readable name of the listener's protocol.
 func (l listener) purpose() string {
 	base, secure := strings.CutSuffix(l.Protocol, "/ssl")
 	text, known := map[string]string{
@@ -131,7 +130,7 @@ func (l listener) purpose() string {
 	return text
 }
 
-// described are listeners as the formatter json shows them.
+// described converts listeners to the form printed by --formatter json.
 func described(list []listener) []map[string]any {
 	out := make([]map[string]any, len(list))
 	for i, l := range list {
@@ -140,7 +139,7 @@ func described(list []listener) []map[string]any {
 	return out
 }
 
-// protocol is the name that listeners have for what people call by many.
+// protocol maps an alias of a protocol to the name that listeners report.
 func protocol(name string) string {
 	name = strings.ToLower(name)
 	switch name {
@@ -192,7 +191,7 @@ func (c *call) checkPorts(address string) error {
 	return &failure{code: exitUnavailable, text: text, json: map[string]any{"result": "error", "node": name, "failures": described(unreachable)}}
 }
 
-// listeners are those of the node that is asked.
+// listeners returns the name and the listeners of the target node.
 func (c *call) listeners() (name string, list []listener, err error) {
 	if name, err = c.nodeName(); err != nil {
 		return "", nil, err

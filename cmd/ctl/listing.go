@@ -7,20 +7,20 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// listing is what a command lists.
+// listing describes the source and the columns of a list command.
 type listing struct {
-	path     func(c *call, args []string) []string // under /api
+	path     func(c *call, args []string) []string // path segments under /api
 	fetch    func(c *call) ([]row, error)          // replaces path and query if the rows take several requests
-	defaults []string                              // columns, where none are asked for; nil: all, and none can be
-	query    func(asked []string) string           // nil: none
+	defaults []string                              // the default columns; if nil, all columns are always shown
+	query    func(asked []string) string           // optional query string for the requested columns
 	banner   func(c *call, args []string)
-	from     map[string]string         // the API's names of columns that have another there
-	keep     func(c *call, r row) bool // nil: all
-	shape    func(r row)               // what is left to do to a row
-	headless bool                      // a table of it has no header
+	from     map[string]string         // API field names, for columns that are named differently
+	keep     func(c *call, r row) bool // optional row filter
+	shape    func(r row)               // post-processes a row
+	headless bool                      // omit the table header
 }
 
-// lists makes a command of it, whose arguments name columns if there is a choice.
+// lists makes c print the listing. If columns are selectable, the arguments name them.
 func (l listing) lists(c command) *command {
 	if l.defaults != nil {
 		c.maxArgs = -1

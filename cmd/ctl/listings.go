@@ -27,7 +27,7 @@ func itsVHost(c *call, _ []string) []any   { return []any{c.vhost} }
 func itsUser(_ *call, args []string) []any { return []any{args[0]} }
 func columns(names string) []string        { return strings.Fields(names) }
 
-// listingCommands are those that list definitions. Others are beside what they list.
+// listingCommands returns the commands that list definitions.
 func listingCommands() []*command {
 	policy := columns("vhost name pattern apply-to definition priority")
 	return []*command{
@@ -78,7 +78,7 @@ func listingCommands() []*command {
 
 const bindingColumns = "source_name source_kind destination_name destination_kind routing_key arguments"
 
-// asJSON shows a column as a JSON text.
+// asJSON returns a function that replaces a column with its JSON encoding.
 func asJSON(column string) func(row) {
 	return func(r row) {
 		if b, err := encode(r[column]); err == nil {

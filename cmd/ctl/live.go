@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// liveCommands list what comes and goes with clients and messages.
+// liveCommands returns the commands that list runtime state, such as connections and consumers.
 func liveCommands() []*command {
 	return []*command{
 		listQueues(),
@@ -84,7 +84,7 @@ func inOtherVHost(listed any, requested string) bool {
 
 func listQueues() *command {
 	var online, offline, local bool
-	exclusive := make(map[any]row) // consumers that let no other have messages of a queue, by its name
+	exclusive := make(map[any]row) // exclusive consumers by queue name
 	l := listing{
 		path: inVHost("queues"), defaults: columns("name messages"),
 		query: columnsQuery("vhost name state leader", map[string]string{
@@ -99,7 +99,7 @@ func listQueues() *command {
 			}
 			name, down := "", r["state"] == "down"
 			if local {
-				name, _ = c.nodeName() // asked for, and known, before
+				name, _ = c.nodeName() // already cached, so this cannot fail
 			}
 			return (online == offline || offline == down) && (!local || r["leader"] == name)
 		},
@@ -152,7 +152,7 @@ func listQueues() *command {
 	return cmd
 }
 
-// channelPID is the short name of a consumer's channel.
+// channelPID returns the pid of a consumer's channel.
 func channelPID(consumer row) any {
 	channel, _ := consumer["channel_details"].(map[string]any)
 	if channel["name"] == "" { // an MQTT or AMQP 1.0 consumer belongs to its connection
@@ -175,7 +175,7 @@ func pagedOut(r row) any {
 	return max(0, all-inMemory)
 }
 
-// oldestAge is how many seconds ago the oldest message of a queue was published; nil without one.
+// oldestAge returns the age of a queue's oldest message in seconds, or nil if there is none.
 func oldestAge(r row) any {
 	first := 0.0
 	for _, column := range []string{"oldest_ready_at", "oldest_unacknowledged_at"} {
@@ -189,14 +189,14 @@ func oldestAge(r row) any {
 	return max(0, time.Since(time.UnixMilli(int64(first))).Truncate(time.Second).Seconds())
 }
 
-// nameIn is the name that an object carries.
+// nameIn returns the name field of a JSON object.
 func nameIn(v any) any {
 	m, _ := v.(map[string]any)
 	return m["name"]
 }
 
-// pid is a short name without spaces, in the form of Erlang's process ids, for what has
-// a long one: scripts cut it out of a table and hand it to close_connection.
+// pid derives a short identifier without spaces, formatted like an Erlang process ID. Scripts extract it from a table
+// and pass it to close_connection.
 func pid(node, name any) any {
 	if name == nil {
 		return nil
@@ -221,5 +221,5 @@ func (c *call) connectionName(named string) (string, error) {
 			return f.Name, nil
 		}
 	}
-	return named, nil // it has gone
+	return named, nil // the connection has already closed
 }

@@ -18,7 +18,6 @@ const (
 	year      = 365 * 24 * 60 * 60     // seconds
 )
 
-// logCommands show what a node logs.
 func logCommands() []*command {
 	var lines, duration int
 	return []*command{
@@ -75,7 +74,7 @@ func logCommands() []*command {
 	}
 }
 
-// logged is a part of a node's log.
+// logged is an excerpt of a node's log.
 type logged struct {
 	Lines []string
 	Next  uint64
@@ -88,7 +87,7 @@ func (c *call) log(node string, after uint64, most int) (part logged, err error)
 	return part, err
 }
 
-// followLog shows lines as they come, for a time.
+// followLog prints new log lines for the duration d.
 func (c *call) followLog(node string, d time.Duration) error {
 	over := time.NewTimer(d)
 	defer over.Stop()

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// machineCommands tell what the node was given: its environment, its machine's network, its certificates.
+// machineCommands returns the commands that show a node's environment, network and certificates.
 func machineCommands() []*command {
 	return []*command{
 		{
@@ -71,7 +71,7 @@ func machineCommands() []*command {
 	}
 }
 
-// settingsFrom lists the settings that come from somewhere, by what they were called there.
+// settingsFrom lists the settings from matching sources, under the names used in those sources.
 func (c *call) settingsFrom(banner, what string, there func(from string) bool) error {
 	name, err := c.nodeName()
 	if err != nil {

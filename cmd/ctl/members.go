@@ -15,7 +15,7 @@ import (
 // stillRunningHint is appended to RabbitMQ's error text, because in Warren stop_app only enters maintenance mode.
 const stillRunningHint = "\nIn Warren, stop_app is not enough: the node's process must have exited. To remove a running node, run stop_app and then reset on its machine."
 
-// memberCommands change which nodes there are, and what they do.
+// memberCommands returns the commands that manage cluster members.
 func memberCommands() []*command {
 	var force, offline bool
 	return []*command{
@@ -28,7 +28,7 @@ func memberCommands() []*command {
 			},
 			run: func(c *call, args []string) error {
 				err := forgetNode(c, args[0], force)
-				if offline && errors.Is(err, control.ErrUnreachable) { // RabbitMQ would change the files of the node here
+				if offline && errors.Is(err, control.ErrUnreachable) { // RabbitMQ would edit the stopped node's files instead
 					return &failure{code: exitUnavailable, text: "--offline is not supported: removing a node requires a running majority of the cluster. " +
 						"Start this node (it does not wait for its peers), or run the command on a running node."}
 				}
@@ -59,10 +59,10 @@ func memberCommands() []*command {
 	}
 }
 
-// awaitEvery is how often a node is asked while its state is waited for.
+// awaitEvery is the polling interval of commands that wait.
 const awaitEvery = 200 * time.Millisecond
 
-// until asks again and again.
+// until polls until the condition holds, fails or times out.
 func (c *call) until(holds func() (bool, error)) error {
 	for {
 		if done, err := holds(); done || err != nil {
@@ -74,8 +74,8 @@ func (c *call) until(holds func() (bool, error)) error {
 	}
 }
 
-// critical lists the queues, and what else, that would lose their majority without the node, or have to
-// wait for a replica that has not caught up.
+// critical lists the queues and components that would lose their quorum without the node, or would have to wait for a
+// lagging replica.
 func (c *call) critical() (names []string, err error) {
 	_, err = c.node.Read(c.ctx, control.Path("health", "checks", "node-is-quorum-critical"))
 	r, refused := errors.AsType[*control.Refusal](err)
@@ -88,7 +88,7 @@ func (c *call) critical() (names []string, err error) {
 		}
 	}
 	if json.Unmarshal(r.Body, &found) != nil || len(found.Queues) == 0 {
-		return nil, err // it is not the check's
+		return nil, err // the request failed, not the check
 	}
 	for _, q := range found.Queues {
 		names = append(names, q.Name)

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// shows waits until what a node says of itself is as wanted.
+// shows waits until the node's status satisfies a condition.
 func (n realNode) shows(t *testing.T, what string, holds func(*control.Status) bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
@@ -31,7 +31,7 @@ func (n realNode) shows(t *testing.T, what string, holds func(*control.Status) b
 	}
 }
 
-// atHome tells whether the groups of three nodes are on all of them, and led where they shall be.
+// atHome reports whether every group has replicas on all three nodes and is led by its preferred node.
 func atHome(s *control.Status) bool {
 	for _, g := range s.Groups {
 		if len(g.Replicas) != 3 || g.Leader == "" || g.Leader != g.Preferred {
@@ -41,8 +41,8 @@ func atHome(s *control.Status) bool {
 	return len(s.Groups) == 12
 }
 
-// A drained node lets its clients go in RabbitMQ's words, takes no others and leads
-// nothing; a revived one serves and gets back what it leads.
+// A drained node closes its connections with RabbitMQ's message, refuses new ones and leads no groups. A revived node
+// serves clients and regains its leaderships.
 func TestDrainAndRevive(t *testing.T) {
 	nodes := startNodes(t, "a", "b", "c")
 	a, b := nodes[0], nodes[1]
@@ -89,7 +89,7 @@ func TestDrainAndRevive(t *testing.T) {
 	if err := json.Unmarshal([]byte(a.do(t, "status", "--formatter", "json")), &status); err != nil || !status.Under {
 		t.Errorf("status of the drained node: %+v, %v", status, err)
 	}
-	// Any node takes it for the one that is named.
+	// Any node accepts this request on behalf of the named node.
 	if err := control.NewClient(b.dir).Delete(t.Context(), control.Path("warren", "nodes", "a", "maintenance"), ""); err != nil {
 		t.Fatalf("a is not revived through b: %v", err)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// memory is what the node uses memory for, and how much in all.
+// memory returns the node's memory use by category and in total.
 func (c *call) memory(node string) (parts map[string]uint64, total uint64, err error) {
 	var response struct{ Memory json.RawMessage }
 	if err := c.node.Get(c.ctx, control.Path("nodes", node, "memory"), &response); err != nil {
@@ -25,7 +25,7 @@ func (c *call) memory(node string) (parts map[string]uint64, total uint64, err e
 		switch v := v.(type) {
 		case float64:
 			parts[name] = uint64(v)
-		case map[string]any: // total: by how it was measured
+		case map[string]any: // the total has one value per measuring method
 			for _, n := range v {
 				if n, ok := n.(float64); ok {
 					total = max(total, uint64(n))

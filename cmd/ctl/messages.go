@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// selection says which messages of a queue are meant, or of those that an exchange delays.
+// selection selects messages in a queue or in a delayed-message exchange.
 type selection struct {
 	key, header, text             string
 	dead, unacknowledged, delayed bool
@@ -77,7 +77,7 @@ func (s *selection) resolve(c *call) error {
 	return nil
 }
 
-// kind is of what has the messages.
+// kind returns the API collection that holds the messages.
 func (s *selection) kind() string {
 	if s.delayed {
 		return "exchanges"
@@ -93,12 +93,12 @@ func (s *selection) body(after uint64, limit int) map[string]any {
 	return map[string]any{"filter": s.words(), "state": s.state(), "after": after, "limit": limit}
 }
 
-// messageCommands look at single messages, and deal with them. All but peek are Warren's own.
+// messageCommands returns the commands for individual messages. Only peek also exists in RabbitMQ.
 func messageCommands() []*command {
 	return []*command{peekCommand(), listMessages(), deleteMessages(), moveMessages(), requeueMessages()}
 }
 
-// messagesPath is where the messages of a queue are, or those that an exchange delays.
+// messagesPath returns the API path of the messages in a queue or a delayed-message exchange.
 func (c *call) messagesPath(name string, s *selection, more ...string) string {
 	return control.Path(append([]string{"warren", s.kind(), c.vhost, name, "messages"}, more...)...)
 }
@@ -109,7 +109,7 @@ type browsed struct {
 	Next     *uint64
 }
 
-// page asks for the next messages that are selected.
+// page fetches the next page of selected messages.
 func (c *call) page(queue string, s *selection, after uint64, limit int) (page browsed, err error) {
 	query := url.Values{"after": {strconv.FormatUint(after, 10)}, "limit": {strconv.Itoa(limit)}, "state": {s.state()}}
 	for name, value := range s.words() {
@@ -125,7 +125,7 @@ func (c *call) page(queue string, s *selection, after uint64, limit int) (page b
 	return page, orMissing(err, noObject())
 }
 
-// browse goes through a queue's messages until see has seen enough.
+// browse calls see for each selected message until it returns false.
 func (c *call) browse(queue string, s selection, limit int, see func(row) (more bool)) error {
 	for _, n := range s.numbers {
 		page, err := c.page(queue, &s, uint64(max(n, 1)-1), 1)
@@ -236,15 +236,15 @@ func listMessages() *command {
 	}
 }
 
-// operated is what became of messages.
+// operated is the result of an operation on messages.
 type operated struct {
 	Done, Held, Failed uint64
 	Reason             string
 	Next               *uint64
 }
 
-// operate deals with what is selected, piece by piece. It ends after as many messages as there were
-// at first: those that come back to the queue are not taken again and again.
+// operate applies an operation to the selected messages in batches. It stops after the initial message count, so
+// messages that return to the queue cannot cause an endless loop.
 func (c *call) operate(what, pastTense, queue string, s selection, to map[string]any) error {
 	if err := s.resolve(c); err != nil {
 		return err
@@ -314,7 +314,7 @@ func messageCount(n uint64) string {
 	return fmt.Sprintf("%d messages", n)
 }
 
-// messagesIn is how many there are of the kind that is selected.
+// messagesIn counts the messages of the selected kind.
 func (c *call) messagesIn(name string, s *selection) (int, error) {
 	var in struct {
 		Messages *int
@@ -383,7 +383,7 @@ func requeueMessages() *command {
 	}
 }
 
-// confirm asks who is at the terminal; a script must have said yes.
+// confirm prompts on the terminal unless yes is true. Without a terminal, yes is required.
 func (c *call) confirm(yes bool, question string, args ...any) error {
 	if yes || c.dryRun {
 		return nil

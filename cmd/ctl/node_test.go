@@ -28,7 +28,7 @@ func startNodes(t *testing.T, names ...string) []realNode {
 	return startNodesWith(t, node.Config{}, names...)
 }
 
-// startNodesWith gives the nodes settings of the test's.
+// startNodesWith is like startNodes with a custom configuration.
 func startNodesWith(t *testing.T, cfg node.Config, names ...string) (nodes []realNode) {
 	t.Helper()
 	for _, n := range live.Start(t, cfg, names...) {
@@ -37,7 +37,7 @@ func startNodesWith(t *testing.T, cfg node.Config, names ...string) (nodes []rea
 	return nodes
 }
 
-// do runs the tool at the node; it must succeed.
+// do runs a command against the node, and fails the test on error.
 func (n realNode) do(t *testing.T, args ...string) string {
 	t.Helper()
 	r := run(t, n.dir, append([]string{"-q"}, args...)...)
@@ -47,7 +47,7 @@ func (n realNode) do(t *testing.T, args ...string) string {
 	return r.out
 }
 
-// until repeats the tool until it says what is wanted.
+// until repeats a command until its output contains want.
 func (n realNode) until(t *testing.T, want string, args ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -63,7 +63,7 @@ func (n realNode) dial(user, password, vhost string) (*amqp.Connection, error) {
 	return amqp.DialConfig(fmt.Sprintf("amqp://%s:%s@%s", user, password, n.address), amqp.Config{Vhost: vhost})
 }
 
-// refused checks what a client was told.
+// refused checks the code and text of an AMQP error.
 func refused(t *testing.T, err error, code int, text string) {
 	t.Helper()
 	var e *amqp.Error
@@ -83,7 +83,7 @@ func TestARealNode(t *testing.T) {
 		t.Errorf("the control socket: %v, %v; want it for the owner alone", info.Mode(), err)
 	}
 
-	// A vhost and a user of one's own, who is let in once there are permissions.
+	// A new user can open a new virtual host only after being granted permissions.
 	do("add_vhost", "v")
 	do("add_user", "u", "p")
 	do("set_user_tags", "u", "monitoring")
@@ -113,7 +113,7 @@ func TestARealNode(t *testing.T) {
 		t.Errorf("list_connections: %q", out)
 	}
 
-	// Whose an exclusive queue is, and who has it for himself.
+	// Listings show the owner of an exclusive queue and its exclusive consumer.
 	if _, err := ch.QueueDeclare("mine", false, false, true, false, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +128,7 @@ func TestARealNode(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// A policy, and one that is refused.
+	// Set a valid policy and an invalid one.
 	do("set_policy", "-p", "v", "short", "^q$", `{"max-length":5}`, "--apply-to", "queues")
 	if out := do("list_queues", "-p", "v", "name", "policy"); out != "name\tpolicy\nq\tshort\n" {
 		t.Errorf("list_queues with a policy: %q", out)
@@ -149,7 +149,7 @@ func TestARealNode(t *testing.T) {
 
 	publishUnderAlarm(t, n, c, ch)
 
-	// An operator closes the connection, and the user's next one goes with the user.
+	// Close the connection. Deleting the user then closes the next connection too.
 	name := strings.TrimSpace(do("-s", "list_connections", "name"))
 	do("close_connection", name, "tidying up")
 	if e := <-closed; e == nil || e.Code != 320 || e.Reason != "CONNECTION_FORCED - tidying up" {
@@ -171,7 +171,7 @@ func TestARealNode(t *testing.T) {
 	}
 }
 
-// publishUnderAlarm: a publisher waits while the node is short, is told so, and goes on.
+// publishUnderAlarm checks that an alarm blocks and notifies a publisher, which resumes afterward.
 func publishUnderAlarm(t *testing.T, n realNode, c *amqp.Connection, ch *amqp.Channel) {
 	t.Helper()
 	blockings := c.NotifyBlocked(make(chan amqp.Blocking, 2))
@@ -181,7 +181,7 @@ func publishUnderAlarm(t *testing.T, n realNode, c *amqp.Connection, ch *amqp.Ch
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	n.do(t, "set_vm_memory_high_watermark", "absolute", "2")
-	n.until(t, "Memory alarm on node n1", "cluster_status") // it is measured at once, and not awaited
+	n.until(t, "Memory alarm on node n1", "cluster_status") // the alarm is raised asynchronously
 	confirm, err := ch.PublishWithDeferredConfirm("", "q", false, false, amqp.Publishing{Body: []byte("x")})
 	if err != nil {
 		t.Fatal(err)
@@ -213,7 +213,7 @@ func TestLimitsOfTheCluster(t *testing.T) {
 	if r := run(t, nodes[1].dir, "-q", "add_vhost", "w"); r.code != exitUsage || !strings.Contains(r.err, "cannot create vhost 'w': vhost limit of 2 is reached") {
 		t.Errorf("a vhost too many: %+v", r)
 	}
-	nodes[1].do(t, "add_vhost", "v") // is there already
+	nodes[1].do(t, "add_vhost", "v") // it already exists
 	open := func(n realNode, vhost string) *amqp.Channel {
 		t.Helper()
 		c, err := n.dial("guest", "guest", vhost)
@@ -307,7 +307,7 @@ func TestThreeRealNodes(t *testing.T) {
 	nodes := startNodes(t, "n1", "n2", "n3")
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
 
-	// Limits count, and connections are listed and closed, all over the cluster.
+	// Limits, listing connections and closing them all work across the cluster.
 	n1.do(t, "add_vhost", "v")
 	n1.do(t, "set_permissions", "-p", "v", "guest", ".*", ".*", ".*")
 	n1.do(t, "set_vhost_limits", "-p", "v", `{"max-connections":1}`)
@@ -346,13 +346,13 @@ func TestThreeRealNodes(t *testing.T) {
 	refused(t, err, 530, "number of channels opened for user 'guest' has reached the maximum allowed user limit of 1")
 	n2.do(t, "clear_user_limits", "guest", "all")
 
-	// n2 is short: its own queues take no more, wherever the publisher is; n1's go on.
+	// An alarm on n2 blocks publishes to its queues through any node. The queues on n1 are unaffected.
 	_, ch2, err := open(n2)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name, ch := range map[string]*amqp.Channel{"q1": ch1, "q2": ch2} {
-		if _, err := ch.QueueDeclare(name, false, false, false, false, nil); err != nil { // in the memory of its node
+		if _, err := ch.QueueDeclare(name, false, false, false, false, nil); err != nil { // a transient queue lives on the declaring node
 			t.Fatal(err)
 		}
 	}
@@ -377,7 +377,7 @@ func TestThreeRealNodes(t *testing.T) {
 		t.Errorf("a queue of n1 takes nothing: %v", err)
 	}
 	var waiting *amqp.DeferredConfirmation
-	for told := false; !told; { // n1 hears of it by the next heartbeat
+	for told := false; !told; { // n1 learns of the alarm with the next heartbeat
 		waiting = publish("q2")
 		select {
 		case b := <-blockings:
@@ -399,7 +399,6 @@ func TestThreeRealNodes(t *testing.T) {
 	}
 }
 
-// A consumer ends when its user may not read the queue any more, whichever node it is at.
 func TestARevokedPermissionEndsConsumersOnEveryNode(t *testing.T) {
 	nodes := startNodes(t, "n1", "n2")
 	nodes[0].do(t, "add_user", "u", "secret")

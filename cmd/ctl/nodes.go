@@ -48,7 +48,7 @@ func nodeCommands() []*command {
 	}
 }
 
-// alarm is a node's shortage.
+// alarm is a memory or disk alarm on a node.
 type alarm struct {
 	Type     string `json:"type"`
 	Resource string `json:"resource"`
@@ -62,7 +62,7 @@ func (a alarm) String() string {
 	return "Memory alarm on node " + a.Node
 }
 
-// nodeJSON is what the tool shows of a node.
+// nodeJSON holds the fields of /api/nodes that the tool uses.
 type nodeJSON struct {
 	Name           string     `json:"name"`
 	Running        bool       `json:"running"`
@@ -88,7 +88,7 @@ type nodeJSON struct {
 	EnabledPlugins []string   `json:"enabled_plugins"`
 }
 
-// maintenance is rabbitmqctl's word for it.
+// maintenance returns the maintenance status in rabbitmqctl's wording.
 func (n *nodeJSON) maintenance() string {
 	if n.BeingDrained {
 		return "marked for maintenance"
@@ -96,7 +96,7 @@ func (n *nodeJSON) maintenance() string {
 	return "not under maintenance"
 }
 
-// alarms are those of the nodes, in their order.
+// alarms returns the active alarms, in node order.
 func alarms(nodes []nodeJSON) []alarm {
 	list := []alarm{}
 	for _, n := range nodes {
@@ -110,7 +110,6 @@ func alarms(nodes []nodeJSON) []alarm {
 	return list
 }
 
-// nodes are all nodes of the cluster.
 func (c *call) nodes() (nodes []nodeJSON, err error) {
 	err = c.node.Get(c.ctx, control.Path("nodes"), &nodes)
 	return nodes, err

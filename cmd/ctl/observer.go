@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// observerCommand shows in a terminal what happens, as RabbitMQ's observer does with what Erlang has.
+// observerCommand returns the live terminal view that replaces RabbitMQ's observer.
 func observerCommand() *command {
 	var interval int
 	return &command{
@@ -46,10 +46,10 @@ func observerCommand() *command {
 	}
 }
 
-// headLines are those of a view that are always there.
+// headLines is the number of fixed lines in the view.
 const headLines = 12
 
-// screen is the size of a terminal; other outputs have no columns, and room for a page.
+// screen returns the terminal size. For other outputs, it returns 0 columns and a fixed page height.
 func screen(out any) (columns, lines int) {
 	if f, ok := out.(*os.File); ok {
 		if columns, lines, ok := terminalSize(f); ok {
@@ -59,7 +59,7 @@ func screen(out any) (columns, lines int) {
 	return 0, 40
 }
 
-// redraw writes a text over the last one, without a line that wraps or scrolls.
+// redraw returns the output that replaces the previous view, clipped so that it neither wraps nor scrolls.
 func redraw(text string, columns, lines int) string {
 	var b strings.Builder
 	b.WriteString("\x1b[H")
@@ -79,12 +79,12 @@ func redraw(text string, columns, lines int) string {
 	return b.String()
 }
 
-// rate is how often something happened in the last seconds.
+// rate is a recent per-second rate from the API.
 type rate struct {
 	Rate float64 `json:"rate"`
 }
 
-// traffic is what the API says of messages that come and go.
+// traffic holds the message rates from the API.
 type traffic struct {
 	Published rate `json:"publish_details"`
 	Confirmed rate `json:"confirm_details"`
@@ -92,7 +92,7 @@ type traffic struct {
 	Acked     rate `json:"ack_details"`
 }
 
-// observed is one look.
+// observed is the data for one refresh of the view.
 type observed struct {
 	At     string  `json:"at"`
 	Node   string  `json:"node"`
@@ -152,7 +152,7 @@ func (c *call) observe(most int) (*observed, error) {
 	return o, c.busiest(control.Path("connections"), "recv_oct_details.rate", most, &o.Connections)
 }
 
-// busiest reads the beginning of a list, sorted by a rate.
+// busiest fetches the items of a list that have the highest rate.
 func (c *call) busiest(path, rate string, most int, into any) error {
 	page := struct {
 		Items any `json:"items"`
@@ -180,6 +180,6 @@ func (o *observed) text() string {
 	for _, conn := range o.Connections {
 		fmt.Fprintf(t, "%s\t%s\t%d\t%.1f\t%.1f\n", escape(conn.Name), printable(escape(conn.User)), conn.Channels, conn.From.Rate/1000, conn.To.Rate/1000)
 	}
-	t.Flush() // a Builder takes all
+	t.Flush() // writing to a strings.Builder cannot fail
 	return b.String()
 }

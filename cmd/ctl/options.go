@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// options are those that every command takes.
+// options holds the global flags.
 type options struct {
 	target
 	vhost     string
@@ -37,7 +37,7 @@ func (o *options) flags(f *pflag.FlagSet) {
 	}
 }
 
-// ignored are options of RabbitMQ's tools that have no meaning here and fail no script.
+// ignored returns the flags of RabbitMQ's tools that are accepted for compatibility but have no effect.
 func ignored() []string {
 	return []string{
 		"erlang-cookie", "rabbitmq-home", "script-name", "file", "printer", "data-dir", "mnesia-dir",

@@ -10,8 +10,7 @@ import (
 // row is one line of a listing, by column.
 type row map[string]any
 
-// formatted is the format that results are shown in. A formatter that is not known
-// counts for none, as in rabbitmqctl.
+// formatted returns the output format. An unknown formatter selects the default, as in rabbitmqctl.
 func (c *call) formatted() string {
 	switch c.formatter {
 	case "table", "pretty_table", "json", "csv", "erlang", "string":
@@ -23,7 +22,7 @@ func (c *call) formatted() string {
 // machineReadable reports whether standard output must contain only the result.
 func (c *call) machineReadable() bool { return c.formatter == "json" || c.formatter == "csv" }
 
-// rows shows a listing.
+// rows prints a listing.
 func (c *call) rows(columns []string, rows []row) error {
 	var text string
 	var err error
@@ -65,7 +64,7 @@ func (c *call) printResult(text string, v any) error {
 	return err
 }
 
-// generic is a value as JSON's maps, lists and texts.
+// generic converts a value to JSON's generic maps, slices and scalars.
 func generic(v any) (plain any, err error) {
 	b, err := encode(v)
 	if err == nil {
@@ -102,13 +101,13 @@ func (c *call) printValue(text string) error {
 	return c.printResult(text, v)
 }
 
-// result shows a text that answers a question, which is a message to machines.
+// result prints a text result, which machine-readable formats put in a message field.
 func (c *call) result(format string, args ...any) error {
 	text := fmt.Sprintf(format, args...)
 	return c.printResult(text, map[string]any{"result": "ok", "message": text})
 }
 
-// tableRows is rabbitmqctl's table: cells between tabs. Without rows there is no header.
+// tableRows formats rabbitmqctl's tab-separated table. An empty table has no header.
 func tableRows(columns []string, rows []row, header bool) string {
 	var b strings.Builder
 	for i, r := range rows {

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// The management page shows beside a button the command that does the same. Its sources write
-// it as ctl("name", ...): a name, options and arguments that there must be.
+// The management UI shows the equivalent command beside each button, written as ctl("name", ...) in its source. Those
+// commands, flags and arguments must exist.
 func TestThePageShowsCommandsThatThereAre(t *testing.T) {
 	files, err := filepath.Glob("../../broker/management/ui/static/*/*.js")
 	if err != nil {
@@ -49,8 +49,7 @@ func TestThePageShowsCommandsThatThereAre(t *testing.T) {
 	}
 }
 
-// callsOf are the arguments of all calls of a function, as they are written; lists that the source
-// gives a name to are spread.
+// callsOf returns the argument expressions of every call of a JavaScript function, with named arrays expanded.
 func callsOf(function, source string) (calls [][]string) {
 	for _, at := range regexp.MustCompile(`\b`+function+`\(`).FindAllStringIndex(source, -1) {
 		var arguments []string
@@ -67,7 +66,7 @@ func callsOf(function, source string) (calls [][]string) {
 	return calls
 }
 
-// listAt are the expressions of a list that begins there, up to its closing bracket.
+// listAt returns the expressions of the list that starts at the offset begin.
 func listAt(source string, begin int) (list []string) {
 	depth, quote := 0, byte(0)
 	for i := begin; depth >= 0; i++ {
@@ -94,12 +93,12 @@ func listAt(source string, begin int) (list []string) {
 var (
 	quoted   = regexp.MustCompile(`"([^"]*)"`)
 	optional = regexp.MustCompile(`"--?([a-z-]+)"`)
-	// givesOptions are functions of the page that make options without naming one here.
+	// givesOptions matches calls of UI helpers that generate flags.
 	givesOptions = regexp.MustCompile(`^\.\.\.(inVHost|living)\(`)
 )
 
-// namesIn are the texts that an expression may be; a variable is any that the source gives to
-// a member of its name.
+// namesIn returns the possible string values of an expression. For a variable, these are all values that the source
+// assigns to a property of the same name.
 func namesIn(expression, source string) (names []string) {
 	if regexp.MustCompile(`^\w+$`).MatchString(expression) {
 		expression = strings.Join(regexp.MustCompile(`\b`+expression+`: "\w+"`).FindAllString(source, -1), " ")
@@ -110,7 +109,7 @@ func namesIn(expression, source string) (names []string) {
 	return names
 }
 
-// refuses says what the command does not take of what the page's source gives it.
+// refuses returns why the command would reject the UI's arguments, or "".
 func (c *command) refuses(words []string) string {
 	own, shared := pflag.NewFlagSet("", pflag.ContinueOnError), pflag.NewFlagSet("", pflag.ContinueOnError)
 	if c.flags != nil {

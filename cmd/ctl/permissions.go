@@ -95,14 +95,14 @@ func (c *call) authenticate(name, password string) error {
 	return c.message("Success")
 }
 
-// permit sets the permissions to configure, write and read.
+// permit sets a user's configure, write and read permissions.
 func (c *call) permit(user, vhost string, patterns []string) error {
 	_, err := c.node.Put(c.ctx, control.Path("permissions", vhost, user),
 		map[string]string{"configure": patterns[0], "write": patterns[1], "read": patterns[2]})
 	return c.userOrVHost(err, user, vhost)
 }
 
-// userOrVHost finds out which of the two the node does not know.
+// userOrVHost determines whether an error was caused by a missing user or a missing virtual host.
 func (c *call) userOrVHost(err error, user, vhost string) error {
 	if !isBad(err, "vhost_or_user_not_found") {
 		return err
@@ -110,7 +110,7 @@ func (c *call) userOrVHost(err error, user, vhost string) error {
 	return cmp.Or(c.known(user, vhost), err)
 }
 
-// cleared takes it for a success that there was nothing to clear, if there are the user and the vhost.
+// cleared treats missing permissions as success, provided that the user and the virtual host exist.
 func (c *call) cleared(err error, user string) error {
 	if !isMissing(err) {
 		return err
@@ -130,7 +130,7 @@ func (c *call) known(user, vhost string) error {
 	return nil
 }
 
-// names lists what has names under a path of the API.
+// names returns the names of the objects at an API path.
 func (c *call) names(path ...string) ([]string, error) {
 	var found []struct{ Name string }
 	if err := c.node.Get(c.ctx, control.Path(path...)+"?columns=name", &found); err != nil {

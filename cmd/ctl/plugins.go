@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/cmd/plugins"
 )
 
-// pluginCommand has rabbitmq-plugins' commands below one of its own.
+// pluginCommand returns the parent of the rabbitmq-plugins subcommands.
 func (t *Tool) pluginCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "plugins <command>", Short: "Runs a rabbitmq-plugins command", Args: cobra.NoArgs}
 	for _, c := range allCommands() {

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// programs are names that the binary answers to, by the commands they have.
+// programs is a bit set of RabbitMQ tool names, each of which offers its own commands.
 type programs uint8
 
 const (
@@ -28,7 +28,7 @@ var rabbitMQTools = []struct {
 	{"rabbitmq-streams", inStreams}, {"rabbitmq-plugins", inPlugins}, {"rabbitmq-upgrade", inUpgrade},
 }
 
-// IsProgram tells whether a process of that name is one of RabbitMQ's tools.
+// IsProgram reports whether name is one of RabbitMQ's tools.
 func IsProgram(name string) bool { return programOf(name) != 0 }
 
 func programOf(name string) programs {
@@ -40,8 +40,8 @@ func programOf(name string) programs {
 	return 0
 }
 
-// has tells whether a program has a command. All others than RabbitMQ's have every
-// command; those of rabbitmq-plugins, whose names say little alone, follow `plugins`.
+// has reports whether the program offers a command. Warren's own programs offer all of them, but those of
+// rabbitmq-plugins only under `plugins`, because their names are ambiguous alone.
 func (t *Tool) has(c *command) bool {
 	if is := programOf(t.Program); is != 0 {
 		return c.tools&is != 0
@@ -49,12 +49,12 @@ func (t *Tool) has(c *command) bool {
 	return c.tools != inPlugins
 }
 
-// Knows tells whether name is a command that warrenctl has.
+// Knows reports whether name is a warrenctl command.
 func Knows(name string) bool {
 	return slices.ContainsFunc((&Tool{}).commands(), func(c *command) bool { return c.name() == name })
 }
 
-// names lists the programs that have a command.
+// names returns the names of the programs in the set.
 func (p programs) names() string {
 	var names []string
 	for _, r := range rabbitMQTools {

@@ -13,7 +13,7 @@ const (
 	progressWidth = 40
 )
 
-// isTerminal tells whether somebody watches: only then progress is shown.
+// isTerminal reports whether stream is a terminal. Progress is shown only on terminals.
 func isTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	if !ok {
@@ -57,7 +57,7 @@ func (c *call) showProgress(what string, count func() (int, error), all int) (do
 	}
 }
 
-// bar draws how much of all is done.
+// bar renders a progress bar.
 func bar(what string, done, all int) string {
 	done = min(max(done, 0), all)
 	full := progressWidth * done / all

@@ -9,7 +9,7 @@ import (
 // Moving replicas and leaders takes time. On a terminal, a command shows a progress bar and waits for the
 // move to finish. In a script it returns immediately, as RabbitMQ's tools do.
 
-// awaitGroups shows how many groups are as they shall be, until all are.
+// awaitGroups shows progress until all groups have reached their target state.
 func (c *call) awaitGroups(what string, settled func() (done, all int, err error)) error {
 	if !isTerminal(c.Err) || c.dryRun {
 		return nil
@@ -29,7 +29,7 @@ func (c *call) awaitGroups(what string, settled func() (done, all int, err error
 	})
 }
 
-// awaitReplicas is for replicas that are made or taken away.
+// awaitReplicas waits until replicas have been added or removed.
 func (c *call) awaitReplicas() error {
 	return c.awaitGroups("moving replicas", func() (done, all int, err error) {
 		s, err := c.ownStatus()

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// terminal is one that nobody sits at: what is written to it is read from the other side.
+// terminal opens a pseudo-terminal. written returns its output.
 func terminal(t *testing.T) (side *os.File, written func() string) {
 	t.Helper()
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
@@ -42,7 +42,7 @@ func terminal(t *testing.T) (side *os.File, written func() string) {
 	}
 }
 
-// moving is a node whose leaderships and replicas are on their way: each look finds one more that has arrived.
+// moving is a fake node in the middle of a rebalance. Each poll finds one more move complete.
 type moving struct {
 	mu   sync.Mutex
 	home int
@@ -101,7 +101,7 @@ func TestWhoWatchesSeesHowFarItIs(t *testing.T) {
 	}
 }
 
-// What is drawn anew must neither wrap nor scroll, or the next view would stand below the last one.
+// A redrawn view must neither wrap nor scroll, or the next view would appear below it.
 func TestAViewFitsItsTerminal(t *testing.T) {
 	side, written := terminal(t)
 	if err := unix.IoctlSetWinsize(int(side.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 30, Col: 60}); err != nil {

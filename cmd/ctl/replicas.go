@@ -13,15 +13,15 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// statusColumns are those of quorum_status.
+// statusColumns returns the columns of quorum_status.
 func statusColumns() []string {
 	return []string{"Node Name", "Raft State", "Membership", "Last Log Index", "Last Written", "Last Applied", "Commit Index", "Snapshot Index", "Term", "Machine Version"}
 }
 
-// groupsShared is said in the help of whatever changes replicas.
+// groupsShared appears in the help of every command that changes replicas.
 const groupsShared = "Queues are replicated in queue groups, so the change applies to every queue in the same group."
 
-// replicaCommands are rabbitmq-queues', and rabbitmq-streams': a stream is a queue like any.
+// replicaCommands returns the commands of rabbitmq-queues and rabbitmq-streams. Streams replicate like other queues.
 func replicaCommands() []*command {
 	return []*command{
 		quorumStatus("quorum_status [--vhost <vhost>] <queue>", inQueues, "Shows the Raft state and log position of each replica of a queue"),
@@ -78,7 +78,7 @@ func quorumStatus(use string, of programs, short string) *command {
 	return cmd
 }
 
-// replicaFailure gives RabbitMQ's words to what is refused of a queue's replicas.
+// replicaFailure translates a refused replica change to RabbitMQ's wording.
 func (c *call) replicaFailure(err error, queue string) error {
 	r, ok := errors.AsType[*control.Refusal](err)
 	switch {
@@ -128,7 +128,7 @@ func transferLeadership() *command {
 	return cmd
 }
 
-// matching are the options that choose queues.
+// matching holds the flags that select queues.
 type matching struct{ vhosts, queues string }
 
 func (m *matching) flags(f *pflag.FlagSet) {
@@ -157,7 +157,8 @@ func growToCountCommand() *command {
 		})
 }
 
-// growing is a command that gives queues more replicas; begin says how, by the first argument, and completes what is asked for.
+// growing returns a command that adds replicas. begin receives the first argument, completes the body and returns the
+// API path.
 func growing(use string, of programs, short string, begin func(c *call, to, strategy string, body map[string]any) (path string, err error)) *command {
 	var m matching
 	return &command{
@@ -197,8 +198,7 @@ func shrinkCommand() *command {
 	}
 }
 
-// moved shows the queues whose replicas were changed, with the number that each has now;
-// on a terminal it waits until the replicas are where they shall be.
+// moved prints the affected queues and their replica counts. On a terminal, it waits until the change is complete.
 func (c *call) moved(err error, node string, m matching) error {
 	if isMissing(err) {
 		return misuse("node " + node + " is not a member of the cluster")
@@ -223,7 +223,7 @@ func (c *call) moved(err error, node string, m matching) error {
 	return c.rows(columns("vhost name size result"), rows)
 }
 
-// placed is a replicated queue and where it is.
+// placed is the placement of a replicated queue.
 type placed struct {
 	VHost, Name, Leader string
 	Members             []string

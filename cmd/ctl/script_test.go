@@ -24,7 +24,7 @@ import (
 
 var update = flag.Bool("update", false, "write what the tool says now into testdata/script")
 
-// TestMain lets this binary be the tool, under all its names, for the scripts.
+// TestMain lets the scripts run the test binary under each of the tool's names.
 func TestMain(m *testing.M) {
 	programs := map[string]func(){"warrenctl": runTool}
 	for _, r := range rabbitMQTools {
@@ -38,13 +38,13 @@ func runTool() {
 	os.Exit(tool.Run(context.Background(), os.Args[1:]))
 }
 
-// TestScripts runs testdata/script at one node, one after the other.
+// TestScripts runs testdata/script against one node.
 func TestScripts(t *testing.T) {
 	pid := filepath.Join(t.TempDir(), "pid")
 	runScripts(t, "script", live.Start(t, node.Config{PIDFile: pid}, "n1")[0], map[string]string{"PIDFILE": pid})
 }
 
-// TestScriptsOfACluster runs testdata/cluster at the first of three nodes.
+// TestScriptsOfACluster runs testdata/cluster against the first of three nodes.
 func TestScriptsOfACluster(t *testing.T) {
 	nodes := live.Start(t, node.Config{}, "a", "b", "rabbit@c")
 	for _, n := range nodes {
@@ -53,7 +53,7 @@ func TestScriptsOfACluster(t *testing.T) {
 	runScripts(t, "cluster", nodes[0], map[string]string{"B": nodes[1].Dir})
 }
 
-// runScripts runs those of a folder in testdata at a node, one after the other in their order: they share it.
+// runScripts runs the scripts of a testdata directory in order, because they share one node.
 func runScripts(t *testing.T, folder string, n live.Node, more map[string]string) {
 	conn, err := amqp.Dial("amqp://guest:guest@" + n.AMQP)
 	if err != nil {
@@ -86,7 +86,7 @@ func runScripts(t *testing.T, folder string, n live.Node, more map[string]string
 	}
 }
 
-// serial runs scripts one after the other, which testscript would not by itself.
+// serial stops testscript from running scripts in parallel.
 type serial struct{ *testing.T }
 
 func (serial) Parallel()     {}
@@ -95,7 +95,7 @@ func (s serial) Run(name string, f func(testscript.T)) {
 	s.T.Run(name, func(t *testing.T) { f(serial{t}) })
 }
 
-// exits runs a command, which must end with a code: exits 64 rabbitmqctl frobnicate.
+// exits runs a command and checks its exit code, as in "exits 64 rabbitmqctl frobnicate".
 func exits(ts *testscript.TestScript, _ bool, args []string) {
 	err := ts.Exec(args[1], args[2:]...)
 	code := 0
@@ -109,7 +109,7 @@ func exits(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// until repeats a command until it succeeds and says what an expression finds: until EXPRESSION rabbitmqctl status.
+// until repeats a command until it succeeds with matching output, as in "until REGEXP rabbitmqctl status".
 func until(ts *testscript.TestScript, _ bool, args []string) {
 	wanted := regexp.MustCompile("(?m)" + args[0])
 	end := time.Now().Add(time.Minute)
@@ -121,11 +121,11 @@ func until(ts *testscript.TestScript, _ bool, args []string) {
 		if time.Now().After(end) {
 			ts.Fatalf("%q says nothing that %s finds: %v", args[1:], args[0], err)
 		}
-		time.Sleep(100 * time.Millisecond) // the nodes need the processors, too
+		time.Sleep(100 * time.Millisecond) // leave CPU time for the nodes
 	}
 }
 
-// explains runs a command in this process, which must say one line and end with a code.
+// explains runs a command in this process, and checks its exit code and that it prints exactly one line.
 func explains(ts *testscript.TestScript, _ bool, args []string) {
 	var out, errs strings.Builder
 	tool := Tool{Program: args[1], In: strings.NewReader(""), Out: &out, Err: &errs}
@@ -136,7 +136,7 @@ func explains(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// fill declares a durable queue and publishes so many messages to it: queue NAME 3.
+// fill declares a durable queue and publishes N messages to it, as in "queue NAME 3".
 func fill(conn *amqp.Connection, args []string) error {
 	ch, err := conn.Channel()
 	if err != nil {
@@ -188,7 +188,7 @@ func TestEveryCommandIsInAScript(t *testing.T) {
 	}
 }
 
-// ranBy is the command that a line of a script runs, "" for none: what it is told may be another's name.
+// ranBy returns the command that a script line runs, or "". An argument that equals a command name does not count.
 func ranBy(line string, names []string) string {
 	words := strings.Fields(strings.TrimPrefix(line, "! "))
 	if len(words) == 0 || !slices.Contains([]string{"exec", "exits", "explains"}, words[0]) {

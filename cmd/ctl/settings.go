@@ -14,7 +14,6 @@ import (
 	"github.com/warrenmq/warren/cmd/logs"
 )
 
-// settingCommands are about the cluster's and the node's settings.
 func settingCommands() []*command {
 	var algorithm string
 	flags := listing{path: at("feature-flags"), defaults: columns("name state"), banner: bannerFunc("Listing feature flags ...", nil)}

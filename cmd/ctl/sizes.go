@@ -42,7 +42,7 @@ func diskFreeLimit(args []string) (string, error) {
 		}
 		text := strconv.FormatFloat(f, 'f', -1, 64)
 		if !strings.Contains(text, ".") {
-			text += ".0" // the node takes a whole number for bytes
+			text += ".0" // the node would read an integer as bytes
 		}
 		return text, nil
 	}
@@ -56,8 +56,7 @@ func diskFreeLimit(args []string) (string, error) {
 	return strconv.FormatInt(n, 10), nil
 }
 
-// size reads a size with the units of rabbitmqctl, whose bare letters are
-// powers of two, other than those of the configuration.
+// size parses a size in rabbitmqctl's units. Unlike in the configuration, single-letter units are powers of two.
 func size(s string) (int64, bool) {
 	digits := strings.TrimRightFunc(s, func(r rune) bool { return r < '0' || r > '9' })
 	n, err := strconv.ParseInt(digits, 10, 64)

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// overview is what the API says of the cluster by way of the node.
+// overview holds the fields of /api/overview that the tool uses.
 type overview struct {
 	Node           string            `json:"node"`
 	ClusterName    string            `json:"cluster_name"`
@@ -49,14 +49,14 @@ func statusCommand() *command {
 	}
 }
 
-// nodeStatus is all that status tells.
+// nodeStatus is the result of the status command.
 type nodeStatus struct {
 	overview
 	node    nodeJSON
 	alarms  []alarm
 	vhosts  int
 	memory  map[string]uint64
-	control *control.Status // nil: who asks is no administrator
+	control *control.Status // nil if the user is not an administrator
 }
 
 func (c *call) status() (*nodeStatus, error) {
@@ -98,7 +98,7 @@ func (c *call) ownStatus() (*control.Status, error) {
 	return s, err
 }
 
-// own are the listeners of the node.
+// own returns the node's own listeners.
 func (s *nodeStatus) own() (list []listener) {
 	for _, l := range s.overview.Listeners {
 		if l.Node == s.node.Name {
@@ -108,7 +108,7 @@ func (s *nodeStatus) own() (list []listener) {
 	return list
 }
 
-// text has the sections and the labels that rabbitmqctl has for it.
+// text renders the status with rabbitmqctl's sections and labels.
 func (s *nodeStatus) text(unit string) string {
 	var b strings.Builder
 	n := s.node
@@ -140,7 +140,7 @@ func (s *nodeStatus) text(unit string) string {
 	return b.String()
 }
 
-// document has rabbitmqctl's keys; what Erlang alone has is left out.
+// document returns the status with rabbitmqctl's keys, except those specific to Erlang.
 func (s *nodeStatus) document() map[string]any {
 	n := s.node
 	memory := map[string]any{"total": map[string]any{"rss": n.MemUsed}, "strategy": "rss"}
@@ -168,7 +168,7 @@ func osName(goos string) string {
 	return cmp.Or(map[string]string{"linux": "Linux", "darwin": "macOS", "freebsd": "FreeBSD"}[goos], goos, "unknown")
 }
 
-// watermarkText says of a fraction what it is one of.
+// watermarkText formats the memory watermark, and explains a relative value.
 func watermarkText(setting string) string {
 	if strings.Contains(setting, ".") {
 		return setting + " of available memory"
@@ -176,7 +176,7 @@ func watermarkText(setting string) string {
 	return setting
 }
 
-// items are lines of a list.
+// items formats names as list items.
 func items(names []string) (lines []string) {
 	for _, name := range names {
 		lines = append(lines, " * "+name)

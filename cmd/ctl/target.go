@@ -24,7 +24,7 @@ import (
 // defaultNodeName is RabbitMQ's default node name. Scripts pass it to mean the local node.
 const defaultNodeName = "rabbit"
 
-// target says which node is asked, and how it is reached.
+// target holds the flags that select a node and how to connect to it.
 type target struct {
 	data string // the data directory of a node on this machine
 	node string // node name, in the form that RabbitMQ's tools accept
@@ -53,7 +53,7 @@ func (t *target) flags(f *pflag.FlagSet, env func(string) string) {
 	}
 }
 
-// find chooses the node and makes a client of it.
+// find selects the node and returns a client for it.
 func (t *target) find() (*control.Client, error) {
 	if t.url != "" {
 		return t.remote(t.url)
@@ -64,7 +64,7 @@ func (t *target) find() (*control.Client, error) {
 		return control.NewClient(local), nil
 	}
 	parent := filepath.Dir(filepath.Clean(local))
-	beside, err := fs.Glob(os.DirFS(parent), "*/node.json") // a cluster on one machine
+	beside, err := fs.Glob(os.DirFS(parent), "*/node.json") // sibling nodes of a local cluster
 	if err != nil {
 		return nil, fmt.Errorf("look for other data directories next to %s: %w", local, err)
 	}
@@ -76,7 +76,7 @@ func (t *target) find() (*control.Client, error) {
 	_, host, _ := strings.Cut(wanted, "@")
 	switch name, _ := os.Hostname(); {
 	case t.node == "", t.node == defaultNodeName, host == "localhost", management.SameHost(host, name):
-		return control.NewClient(local), nil // rabbit@ this machine
+		return control.NewClient(local), nil // the name is rabbit@<host name>
 	case t.username == "":
 		return nil, &failure{code: exitUnavailable, text: fmt.Sprintf(
 			"Node %s was not found on this machine. To reach a remote node over HTTP, pass --url, or pass --username and a password.", wanted)}
@@ -106,8 +106,7 @@ func (t *target) dataDir() string {
 	return first
 }
 
-// isNamed tells whether a data directory is the node's of that name, as Warren has it or
-// with something@ before it.
+// isNamed reports whether a data directory belongs to the named node. The name may have a prefix such as "rabbit@".
 func isNamed(dir, name string) bool {
 	b, err := os.ReadFile(filepath.Join(dir, "node.json"))
 	var node struct{ Name string }
@@ -115,7 +114,7 @@ func isNamed(dir, name string) bool {
 		return false
 	}
 	host, err := control.HostName()
-	return management.IsCalled(node.Name, name) || (err == nil && node.Name == name+"@"+host) // hare is hare@ this machine
+	return management.IsCalled(node.Name, name) || (err == nil && node.Name == name+"@"+host) // "hare" means hare@<host name>
 }
 
 func (t *target) remote(address string) (*control.Client, error) {
@@ -129,7 +128,7 @@ func (t *target) remote(address string) (*control.Client, error) {
 	}
 	if u, err := url.Parse(address); err == nil {
 		switch _, has := u.User.Password(); {
-		case t.username != "": // it wins over what the URL says
+		case t.username != "": // the flag overrides the URL's user
 			u.User = url.UserPassword(t.username, password)
 		case u.User != nil && !has:
 			u.User = url.UserPassword(u.User.Username(), password)
@@ -143,7 +142,7 @@ func (t *target) remote(address string) (*control.Client, error) {
 	return c, nil
 }
 
-// userPassword is what the options or the environment say.
+// userPassword returns the password from the flags or the environment.
 func (t *target) userPassword() (string, error) {
 	password := t.password
 	if password == "" && t.passwordFile != "" {

@@ -15,9 +15,9 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/cmdline"
 )
 
-// Tool is one run of the command line.
+// Tool is one invocation of the command-line tool.
 type Tool struct {
-	Program  string // the name it was called by
+	Program  string // the name under which the tool was invoked
 	Version  string
 	In       io.Reader
 	Out, Err io.Writer
@@ -43,7 +43,7 @@ func (t *Tool) Run(ctx context.Context, args []string) int {
 	return f.code
 }
 
-// root is the tree of commands that the tool has under its name.
+// root builds the command tree for the tool's program name.
 func (t *Tool) root() *cobra.Command {
 	root := &cobra.Command{
 		Use: t.Program, Short: "Inspects and manages a running Warren node and its cluster",
@@ -78,7 +78,7 @@ func (t *Tool) root() *cobra.Command {
 	return root
 }
 
-// cobra makes cobra's idea of a command.
+// cobra converts a command to a cobra.Command.
 func (t *Tool) cobra(c *command) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: c.use, Short: c.short, Long: c.long, DisableFlagsInUseLine: true,
@@ -136,7 +136,7 @@ func (t *Tool) execute(cmd *cobra.Command, c *command, args []string) error {
 	return err
 }
 
-// misused is what is said when a command cannot be understood.
+// misused returns a usage error.
 func (t *Tool) misused(cmd *cobra.Command, why string) *failure {
 	return &failure{code: exitUsage, bare: true, text: fmt.Sprintf("Error (argument validation): %s\nArguments given:\n\t%s\n\nUsage\n\n%s",
 		why, strings.Join(t.rawArgs, " "), t.usage(cmd))}
@@ -162,7 +162,7 @@ func parentPrefix(cmd *cobra.Command) string {
 	return ""
 }
 
-// unknown is what is said of a name that no command has.
+// unknown returns the error for an unknown command.
 func (t *Tool) unknown(root *cobra.Command, name string) error {
 	text := fmt.Sprintf("\nCommand '%s' not found. \n", name)
 	if like := root.SuggestionsFor(name); len(like) > 0 {
@@ -173,8 +173,7 @@ func (t *Tool) unknown(root *cobra.Command, name string) error {
 	return &failure{code: exitUsage, text: text, bare: true}
 }
 
-// ordered puts the command before the flags that were typed before it: there they may
-// stand, also those that it alone has.
+// ordered moves the command name to the front, so that its own flags may precede it on the command line.
 func (t *Tool) ordered(global *pflag.FlagSet, args []string) []string {
 	for i := 0; i < len(args); i++ {
 		switch arg := args[i]; {
@@ -196,17 +195,17 @@ func (t *Tool) ordered(global *pflag.FlagSet, args []string) []string {
 	return args
 }
 
-// takesNext tells whether a global flag has its value in the next argument.
+// takesNext reports whether a global flag takes its value from the next argument.
 func takesNext(global *pflag.FlagSet, arg string) bool {
 	var f *pflag.Flag
 	if name, long := strings.CutPrefix(arg, "--"); long {
-		f = global.Lookup(name) // none, if the value is part of it
+		f = global.Lookup(name) // nil for the form --flag=value
 	} else {
 		letters := arg[1:]
 		for i := range letters {
 			if f = global.ShorthandLookup(letters[i : i+1]); f == nil || f.NoOptDefVal == "" {
 				if f != nil && i < len(letters)-1 {
-					return false // -p/
+					return false // the value is attached, as in -p/
 				}
 				break
 			}

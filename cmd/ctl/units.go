@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// byteUnits are what --unit takes: bytes in one.
+// byteUnits maps each value of --unit to its size in bytes.
 var byteUnits = map[string]float64{
 	"bytes": 1, "k": 1e3, "kb": 1e3, "kilobytes": 1e3, "ki": 1 << 10, "kib": 1 << 10, "m": 1e6, "mb": 1e6, "megabytes": 1e6, "mi": 1 << 20, "mib": 1 << 20,
 	"g": 1e9, "gb": 1e9, "gigabytes": 1e9, "gi": 1 << 30, "gib": 1 << 30, "t": 1e12, "tb": 1e12, "terabytes": 1e12, "ti": 1 << 40, "tib": 1 << 40,
@@ -21,7 +21,7 @@ func checkUnit(unit string) error {
 	return nil
 }
 
-// in writes a number of bytes in a unit, to four places.
+// in formats a byte count in a unit, with up to four decimal places.
 func in(n uint64, unit string) string {
 	unit = strings.ToLower(unit)
 	if unit == "bytes" {
@@ -30,7 +30,7 @@ func in(n uint64, unit string) string {
 	return decimal(float64(n)/byteUnits[unit], 4) + " " + unit
 }
 
-// decimal rounds, and keeps one place at least: 0.0.
+// decimal rounds f, and keeps at least one decimal place.
 func decimal(f float64, places int) string {
 	scale := math.Pow10(places)
 	text := strconv.FormatFloat(math.Round(f*scale)/scale, 'f', -1, 64)

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// user is a user as the API shows and takes it.
+// user is a user in the format of the HTTP API.
 type user struct {
 	Password         *string  `json:"password,omitempty"`
 	PasswordHash     *string  `json:"password_hash,omitempty"`
@@ -103,7 +103,7 @@ func (c *call) changeUser(name string, change func(user) user) error {
 	return c.succeeded(c.putUser(name, change(u)))
 }
 
-// secret is the second argument or, without one, a line of the input.
+// secret returns the second argument, or reads a line from standard input if it is missing.
 func (c *call) secret(args []string) (string, error) {
 	if len(args) == 2 {
 		return args[1], nil
@@ -111,7 +111,7 @@ func (c *call) secret(args []string) (string, error) {
 	return c.firstLine("Password")
 }
 
-// firstLine reads a secret that was not given as an argument; what names it when there is none.
+// firstLine reads a secret from standard input. The parameter what names the secret in errors.
 func (c *call) firstLine(what string) (string, error) {
 	var b strings.Builder
 	one := make([]byte, 1)

@@ -14,7 +14,7 @@ func noVHost(name string) error {
 	return &failure{code: exitData, text: fmt.Sprintf("Virtual host '%s' does not exist", name), bare: true}
 }
 
-// vhostMetadata are the options that describe a vhost.
+// vhostMetadata holds the flags that describe a virtual host.
 type vhostMetadata struct {
 	description, tags, queueType string
 	protected                    bool
@@ -26,7 +26,7 @@ func (m *vhostMetadata) flags(f *pflag.FlagSet) {
 	f.StringVar(&m.queueType, "default-queue-type", "", "type of the queues that are declared without x-queue-type: quorum, classic or stream")
 }
 
-// given is what of it was on the command line, as the API takes it.
+// given returns a request body with only the flags that were set.
 func (m *vhostMetadata) given(c *call) (map[string]any, error) {
 	v := map[string]any{}
 	for flag, value := range map[string]any{"description": m.description, "tags": m.tags, "default-queue-type": m.queueType, "protected-from-deletion": m.protected} {
@@ -54,7 +54,7 @@ func vhostCommands() []*command {
 				c.banner("Adding vhost %q ...", args[0])
 				_, err = c.node.Put(c.ctx, control.Path("vhosts", args[0]), v)
 				if r, ok := errors.AsType[*control.Refusal](err); ok && strings.HasPrefix(r.Reason, "cannot create vhost ") {
-					return &failure{code: exitUsage, text: r.Reason} // a limit
+					return &failure{code: exitUsage, text: r.Reason} // a limit was reached
 				}
 				return c.succeeded(err)
 			},
@@ -117,7 +117,7 @@ func protection(name, short, banner string, on bool) *command {
 	}
 }
 
-// changeVHost changes what is named of a vhost that there is.
+// changeVHost updates the given fields of an existing virtual host.
 func (c *call) changeVHost(name string, change map[string]any) error {
 	var found map[string]any
 	if err := c.node.Get(c.ctx, control.Path("vhosts", name), &found); err != nil {

@@ -37,7 +37,7 @@ type identity struct {
 	Format      int    `json:"format"`
 	Name        string `json:"name"`
 	Incarnation string `json:"incarnation"` // 16 hex digits; changes whenever the directory is emptied
-	Epoch       uint64 `json:"epoch"`       // starts of the process
+	Epoch       uint64 `json:"epoch"`       // incremented at every start
 
 	Bootstrap Plan `json:"begins,omitzero"` // from a reset until the node has a cluster
 }

@@ -52,7 +52,7 @@ func (d *Dir) finishReset() error {
 			return err
 		}
 	}
-	if err := d.writeIdentity(); err != nil { // which makes the removals durable, too
+	if err := d.writeIdentity(); err != nil { // this also makes the removals durable
 		return err
 	}
 	if err := os.Remove(marker); err != nil {

@@ -23,7 +23,7 @@ type HardState interface {
 // Stores opens the Raft stores next to the shared log, and replaces those that are corrupt.
 type Stores struct {
 	Path     string   // of the data directory
-	ServerID string   // of this node
+	ServerID string   // this node's Raft server ID
 	Log      *log.Log // already open
 	Logger   *slog.Logger
 

@@ -19,18 +19,18 @@ import (
 	"strings"
 )
 
-// Prefix is what an encrypted value begins with.
+// Prefix marks an encrypted value.
 const Prefix = "encrypted:"
 
 const saltBytes = 16
 
-// Why a value is not decrypted.
+// Errors from Decrypt.
 var (
 	ErrMalformed = errors.New("the value is not valid Base64, is truncated, or was encrypted with a different cipher")
 	ErrWrongKey  = errors.New("the passphrase, cipher, hash or iteration count is wrong, or the encrypted value is not a string or a number")
 )
 
-// Encrypt makes a value with its Prefix, another each time.
+// Encrypt returns an encrypted value, including Prefix. The result is different on every call.
 func (k Key) Encrypt(t Term) (string, error) {
 	salt := random(saltBytes)
 	c, err := k.derive(salt)
@@ -46,7 +46,7 @@ func (k Key) Encrypt(t Term) (string, error) {
 	return Prefix + base64.StdEncoding.EncodeToString(slices.Concat(salt, iv, body)), nil
 }
 
-// Decrypt reads a value, with its Prefix or without.
+// Decrypt decrypts a value, with or without Prefix.
 func (k Key) Decrypt(value string) (Term, error) {
 	b, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(value, Prefix))
 	if err != nil || len(b) < saltBytes {
@@ -80,7 +80,7 @@ func random(n int) []byte {
 
 func pad(b []byte, unitBytes int) []byte { return append(b, padding(unitBytes-len(b)%unitBytes)...) }
 
-// unpad is nil where b, which is not empty, does not end as pad has it.
+// unpad removes the padding from a nonempty b. It returns nil if the padding is invalid.
 func unpad(b []byte, unitBytes int) []byte {
 	n := int(b[len(b)-1])
 	if n == 0 || n > unitBytes || !bytes.HasSuffix(b, padding(n)) {

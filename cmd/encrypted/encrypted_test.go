@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// vector is what RabbitMQ has made of a text: see testdata/record.escript.
+// vector is a value encrypted by RabbitMQ; see testdata/record.escript.
 type vector struct {
 	Key
 	value, text string
@@ -98,7 +98,7 @@ func FuzzDecrypt(f *testing.F) {
 	})
 }
 
-// Chance seldom gets through a cipher, so terms have a target of their own.
+// Random input rarely decrypts, so the term decoder has its own fuzz target.
 func FuzzTerm(f *testing.F) {
 	for _, v := range vectors(f) {
 		f.Add(Term{v.text, octets}.encode())

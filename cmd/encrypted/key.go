@@ -15,7 +15,7 @@ import (
 	"slices"
 )
 
-// Key is what RabbitMQ's config_entry_decoder says. A value tells none of it.
+// Key holds the parameters of RabbitMQ's config_entry_decoder. An encrypted value does not record them.
 type Key struct {
 	Passphrase string
 	Cipher     string // one of Ciphers
@@ -23,7 +23,7 @@ type Key struct {
 	Iterations int
 }
 
-// What RabbitMQ 3.10 and 4.2 use unless they are told otherwise.
+// The defaults of RabbitMQ 3.10 and 4.2.
 const (
 	DefaultCipher     = "aes_128_cbc"
 	DefaultHash       = "sha256"
@@ -46,13 +46,13 @@ var hashes = map[string]func() hash.Hash{
 	"sha3_384": func() hash.Hash { return sha3.New384() }, "sha3_512": func() hash.Hash { return sha3.New512() },
 }
 
-// Ciphers are those that a Key may name, as Erlang calls them.
+// Ciphers returns the Erlang names of the supported ciphers.
 func Ciphers() []string { return slices.Sorted(maps.Keys(ciphers)) }
 
-// Hashes are those that a Key may name, as Erlang calls them.
+// Hashes returns the Erlang names of the supported hashes.
 func Hashes() []string { return slices.Sorted(maps.Keys(hashes)) }
 
-// Validate refuses what no key can be made with.
+// Validate checks that a key can be derived from k.
 func (k Key) Validate() error {
 	switch {
 	case ciphers[k.Cipher].block == nil:
@@ -65,13 +65,13 @@ func (k Key) Validate() error {
 	return nil
 }
 
-// keyed is a cipher with the key of one value.
+// keyed is a cipher initialized with the key derived for one value.
 type keyed struct {
 	cipher.Block
-	counter bool // its mode is CTR, not CBC
+	counter bool // CTR mode instead of CBC
 }
 
-// unitBytes is what a term is padded to a multiple of. RabbitMQ pads also where the mode needs none.
+// unitBytes returns the padding block size. RabbitMQ pads even in modes that do not need it.
 func (c keyed) unitBytes() int {
 	if c.counter {
 		return 1

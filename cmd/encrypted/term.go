@@ -10,22 +10,22 @@ import (
 	"unicode/utf8"
 )
 
-// Term is one of Erlang's that can be the value of a setting.
+// Term is an Erlang term that can be the value of a setting.
 type Term struct {
 	Text string
 	form form
 }
 
-// form is all the same to Warren, but not to RabbitMQ.
+// form is the Erlang type of a term. It matters only to RabbitMQ.
 type form uint8
 
 const (
 	octets     form = iota // <<"text">>
 	characters             // "text"
-	bare                   // an atom or a number; it is written as octets
+	bare                   // an atom or a number, which is encoded as a binary
 )
 
-// ParseTerm reads "text" and <<"text">>, as rabbitmqctl is given them. All else stands for itself.
+// ParseTerm parses "text" and <<"text">> as rabbitmqctl does. Any other input is taken literally.
 func ParseTerm(s string) (Term, error) {
 	t, closed := Term{form: characters}, true
 	switch {
@@ -42,7 +42,7 @@ func ParseTerm(s string) (Term, error) {
 	return t, nil
 }
 
-// Literal is the term as rabbitmqctl shows it.
+// Literal formats the term as rabbitmqctl does.
 func (t Term) Literal() string {
 	switch t.form {
 	case octets:
@@ -53,7 +53,7 @@ func (t Term) Literal() string {
 	return t.Text
 }
 
-// Of "External Term Format", in the manual of Erlang's runtime.
+// Tags of Erlang's External Term Format.
 const (
 	version         = 131
 	tagSmallInteger = 97
@@ -83,7 +83,7 @@ func (t Term) encode() []byte {
 	return append(b, tagNil)
 }
 
-// decodeTerm takes one term and nothing after it: that is what tells a wrong key.
+// decodeTerm decodes exactly one term. A failure here is how a wrong key is detected.
 func decodeTerm(b []byte) (Term, bool) {
 	if len(b) < 2 || b[0] != version {
 		return Term{}, false
@@ -117,7 +117,7 @@ func decodeTerm(b []byte) (Term, bool) {
 	return Term{strconv.Itoa(int(n)), bare}, ok && len(rest) == 0
 }
 
-// sized is what follows a length, if it is just as long.
+// sized returns the bytes after a length prefix, if their length matches it exactly.
 func sized(b []byte, lengthBytes int) ([]byte, bool) {
 	if len(b) < lengthBytes {
 		return nil, false
@@ -164,7 +164,7 @@ func integer(b []byte) (n int32, rest []byte, ok bool) {
 	return 0, nil, false
 }
 
-// bigInteger reads a length, a sign, and digits of which the least comes first.
+// bigInteger decodes a length, a sign and little-endian digits.
 func bigInteger(b []byte) (string, bool) {
 	if len(b) < 2 || int(b[0]) != len(b)-2 || b[1] > 1 {
 		return "", false

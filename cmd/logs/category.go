@@ -5,18 +5,17 @@ import (
 	"slices"
 )
 
-// categoryKey is the attribute that says what the lines of a logger are about, in RabbitMQ's
-// words. A logger takes it with With, as in With("category", "queue"), and the last one counts.
+// categoryKey is the attribute for a logger's RabbitMQ log category, as in With("category", "queue"). The last one
+// wins.
 const categoryKey = "category"
 
-// Categories are those of RabbitMQ's that lines here have, and definitions; the other lines have none.
+// Categories returns the RabbitMQ log categories that Warren uses, plus "definitions". Not every line has a category.
 func Categories() []string {
 	return []string{"connection", "channel", "queue", "user", "ra", "definitions"}
 }
 
-// least is the level from which on the output has lines. As in RabbitMQ that of their category
-// counts before the output's own, and what SetLevel said before both, but for a category
-// that is switched off.
+// least returns the output's minimum level. As in RabbitMQ, a category's level overrides the output's. SetLevel
+// overrides both, unless the category is disabled.
 func (o output) least() slog.Level {
 	own, ofItsOwn := o.logs.categories[o.category]
 	switch {
@@ -30,7 +29,7 @@ func (o output) least() slog.Level {
 	return o.level
 }
 
-// WithAttrs takes a category out of attrs, to write it once, at the end of each line.
+// WithAttrs extracts the category from attrs, so that it is written once, at the end of each line.
 func (o output) WithAttrs(attrs []slog.Attr) slog.Handler {
 	if i := slices.IndexFunc(attrs, func(a slog.Attr) bool { return a.Key == categoryKey }); i >= 0 {
 		o.category = attrs[i].Value.String()
@@ -40,7 +39,7 @@ func (o output) WithAttrs(attrs []slog.Attr) slog.Handler {
 	return o
 }
 
-// WithGroup is slog's.
+// WithGroup implements slog.Handler.
 func (o output) WithGroup(name string) slog.Handler {
 	o.Handler = o.Handler.WithGroup(name)
 	return o

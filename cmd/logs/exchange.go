@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Line is one that is to be published.
+// Line is a log line for the log exchange.
 type Line struct {
 	At    time.Time
 	Level string // debug, info, warning or error
@@ -15,10 +15,10 @@ type Line struct {
 	JSON  bool
 }
 
-// publishedLines may wait for who publishes them; while there are more, new ones are lost, and counted.
+// publishedLines limits the lines that wait to be published. Further lines are dropped and counted.
 const publishedLines = 1024
 
-// exchange keeps lines until they are published.
+// exchange buffers log lines until they are published.
 type exchange struct {
 	record
 	json  bool
@@ -27,7 +27,7 @@ type exchange struct {
 
 var errUnpublished = errors.New("log lines are written faster than they can be published to the log exchange")
 
-// Write takes a line of the record that leveled handles.
+// Write receives the formatted record that a leveled handler is currently handling.
 func (x *exchange) Write(line []byte) (int, error) {
 	level := "debug"
 	switch {
@@ -46,7 +46,7 @@ func (x *exchange) Write(line []byte) (int, error) {
 	}
 }
 
-// Published are the lines to publish; nil: there are none.
+// Published returns the channel of lines to publish, or nil if the log exchange is disabled.
 func (l *Logs) Published() <-chan Line {
 	if l.exchange == nil {
 		return nil

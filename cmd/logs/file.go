@@ -11,22 +11,22 @@ import (
 	"time"
 )
 
-// File is a log file, and when the next one begins.
+// File configures a log file and its rotation.
 type File struct {
 	Name string
-	Size int64 // bytes that a file may have; 0: any number
+	Size int64 // rotate at this size in bytes; 0 means no limit
 	Each Schedule
-	Keep int // older files beside it: name.0 is the newest of them
+	Keep int // number of rotated files to keep; name.0 is the newest
 }
 
-// rotating is a file that is moved away when it is full or its time is over.
+// rotating is a log file that rotates by size or on a schedule.
 type rotating struct {
 	File
 
 	mu   sync.Mutex
 	file *os.File
 	size int64
-	due  time.Time // of the next one; zero: never
+	due  time.Time // time of the next rotation; zero means never
 }
 
 func openFile(f File) (*rotating, error) {
@@ -37,7 +37,7 @@ func openFile(f File) (*rotating, error) {
 	return r, r.open()
 }
 
-// open opens the file to write on where it ends. The caller holds mu, or the only reference.
+// open opens the file for appending. The caller holds mu or has the only reference.
 func (r *rotating) open() error {
 	file, err := os.OpenFile(r.Name, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o640)
 	if err != nil {
@@ -55,8 +55,7 @@ func (r *rotating) open() error {
 	return nil
 }
 
-// Write writes a line, to the next file if it is time for that. A line stays whole. Where
-// no next file can begin, the old one goes on.
+// Write rotates if necessary and writes one line, which is never split. If rotation fails, the old file stays in use.
 func (r *rotating) Write(line []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -71,7 +70,7 @@ func (r *rotating) Write(line []byte) (int, error) {
 	return n, errors.Join(err, errWrite)
 }
 
-// next moves the file and those before it one number on, and the oldest away.
+// next renumbers the current and the rotated files, and deletes the oldest.
 func (r *rotating) next() error {
 	for i := r.Keep - 1; i >= 0; i-- {
 		from := r.Name
@@ -92,7 +91,7 @@ func (r *rotating) next() error {
 
 func (r *rotating) numbered(i int) string { return r.Name + "." + strconv.Itoa(i) }
 
-// again opens the file under its name, and closes the one at hand if that worked.
+// again reopens the file by name, and closes the old handle on success.
 func (r *rotating) again() error {
 	old := r.file
 	if err := r.open(); err != nil {

@@ -13,10 +13,10 @@ import (
 	"time"
 )
 
-// None is above all levels: nothing is written.
+// None is the level that disables logging.
 const None = slog.Level(100)
 
-// levels are RabbitMQ's, which are more than there are here, and slog's own spelling.
+// levels maps RabbitMQ's and slog's level names to slog levels. Several names share a level.
 var levels = map[string]slog.Level{
 	"debug": slog.LevelDebug, "info": slog.LevelInfo, "notice": slog.LevelInfo, "warning": slog.LevelWarn, "warn": slog.LevelWarn,
 	"error": slog.LevelError, "critical": slog.LevelError, "alert": slog.LevelError, "emergency": slog.LevelError, "none": None,
@@ -31,61 +31,61 @@ func ParseLevel(name string) (slog.Level, error) {
 	return l, nil
 }
 
-// Output is one place where the log goes.
+// Output configures one log destination.
 type Output struct {
 	Level slog.Level
 	JSON  bool
 }
 
-// Config says where the log goes.
+// Config configures the log destinations.
 type Config struct {
-	Console io.Writer // nil: not there
+	Console io.Writer // disabled if nil
 	OnConsole,
 	InFile,
 	InSyslog,
 	InExchange Output
-	File   File   // without a name: not there
-	Syslog Syslog // without an address: likewise
-	// Publish keeps lines for Published.
+	File   File   // disabled if the name is empty
+	Syslog Syslog // disabled if the address is empty
+	// Publish enables the channel that Published returns.
 	Publish bool
-	// Categories have levels of their own, which count before those of the outputs.
+	// Categories holds per-category levels, which override the levels of the outputs.
 	Categories map[string]slog.Level
 }
 
-// Logs is an open log.
+// Logs is the set of open log outputs.
 type Logs struct {
-	level    slog.LevelVar // of all outputs together, once SetLevel has been called
+	level    slog.LevelVar // applies to all outputs after SetLevel is called
 	set      atomic.Bool
 	outs     []slog.Handler
 	queued   []*nonblocking // the console and the file
-	file     *rotating      // nil without
-	syslog   *syslog        // likewise
-	exchange *exchange      // likewise
+	file     *rotating      // nil if disabled
+	syslog   *syslog        // nil if disabled
+	exchange *exchange      // nil if disabled
 	recent   recent
 
-	console bool // is one of them
+	console bool // whether the console is an output
 
-	categories map[string]slog.Level // as Config says; constant
+	categories map[string]slog.Level // a read-only copy of Config.Categories
 }
 
-// sink is one place where the log goes, as all loggers share it.
+// sink is the state of one log destination, shared by all loggers.
 type sink struct {
 	logs  *Logs
 	level slog.Level
-	lost  atomic.Uint64 // lines since the last that was written
+	lost  atomic.Uint64 // lines dropped since the last successful write
 }
 
-// output is a handler of a sink.
+// output is a slog.Handler that writes to a sink.
 type output struct {
 	slog.Handler
 	*sink
-	category string // "": none
+	category string // empty if the logger has no category
 }
 
 func (o output) Enabled(_ context.Context, l slog.Level) bool { return l >= o.least() }
 
-// Handle writes a line. As nobody hears of one that could not be written, on a full disk
-// perhaps, the next that can is followed by how many were lost.
+// Handle writes a line. Callers never see a write error, so the next successful write also logs the number of lost
+// lines.
 func (o output) Handle(ctx context.Context, r slog.Record) error {
 	if o.category != "" {
 		r.AddAttrs(slog.String(categoryKey, o.category))
@@ -107,7 +107,7 @@ func (o output) Handle(ctx context.Context, r slog.Record) error {
 	return err
 }
 
-// Open opens the log's file, if it has one.
+// Open opens the configured outputs.
 func Open(cfg Config) (*Logs, error) {
 	l := &Logs{categories: cfg.Categories}
 	var outputs []Output
@@ -147,7 +147,7 @@ func (l *Logs) addNonblocking(w io.Writer, o Output) {
 }
 
 func (l *Logs) add(w io.Writer, o Output) *sink {
-	options := &slog.HandlerOptions{Level: slog.LevelDebug} // the output's own is asked first
+	options := &slog.HandlerOptions{Level: slog.LevelDebug} // the output filters by its own level first
 	var h slog.Handler = slog.NewTextHandler(w, options)
 	if o.JSON {
 		h = slog.NewJSONHandler(w, options)
@@ -160,13 +160,12 @@ func (l *Logs) add(w io.Writer, o Output) *sink {
 	return s
 }
 
-// Logger writes to all outputs.
+// Logger returns a logger that writes to all outputs.
 func (l *Logs) Logger() *slog.Logger {
 	return slog.New(slog.NewMultiHandler(l.outs...))
 }
 
-// SetLevel changes what is written from now on, to all outputs and of all categories but
-// those that are switched off.
+// SetLevel sets the level of all outputs and categories. Disabled categories stay disabled.
 func (l *Logs) SetLevel(name string) error {
 	level, err := ParseLevel(name)
 	if err == nil {
@@ -176,7 +175,7 @@ func (l *Logs) SetLevel(name string) error {
 	return err
 }
 
-// Reopen begins the file anew under its name, for who has moved the old one away.
+// Reopen reopens the log file after external rotation.
 func (l *Logs) Reopen() error {
 	if l.file == nil {
 		return nil
@@ -184,7 +183,7 @@ func (l *Logs) Reopen() error {
 	return l.file.reopen()
 }
 
-// Close closes the file, and sends the last lines.
+// Close flushes buffered lines and closes the file.
 func (l *Logs) Close() error {
 	if l.syslog != nil {
 		l.syslog.close()

@@ -57,7 +57,7 @@ func TestTheLevelOfACategoryCountsBeforeThatOfTheOutput(t *testing.T) {
 		{"channel", "", "warn"},
 		{"connection", "warning", "warn"},
 		{"channel", "info", "info warn"},
-		{"queue", "debug", ""}, // what is switched off stays so
+		{"queue", "debug", ""}, // a disabled category stays disabled
 	} {
 		var console bytes.Buffer
 		l, err := Open(Config{Console: &console, OnConsole: Output{Level: slog.LevelWarn},
@@ -92,7 +92,7 @@ func TestTheLevelOfACategoryCountsBeforeThatOfTheOutput(t *testing.T) {
 	}
 }
 
-// unwilling fails its first writes.
+// unwilling is a writer whose first writes fail.
 type unwilling struct {
 	bytes.Buffer
 	fails int

@@ -8,17 +8,17 @@ import (
 	"github.com/warrenmq/warren/broker/tail"
 )
 
-// recentBytes bounds what is remembered of the log.
+// recentBytes limits the log lines kept in memory.
 const recentBytes = 256 << 10
 
 // recent remembers the newest lines.
 type recent struct {
 	mu    sync.Mutex
 	lines tail.Lines
-	ever  uint64 // lines that there were, with those that are forgotten
+	ever  uint64 // total number of lines, including evicted ones
 }
 
-// Write takes a line, which ends in a line feed.
+// Write stores one newline-terminated line.
 func (r *recent) Write(line []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -30,14 +30,14 @@ func (r *recent) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// Recent returns the newest lines, at most so many, of those that came after the first `after` ones,
-// and how many there ever were, with which to ask for the next.
+// Recent returns up to most of the newest lines whose number exceeds after. It also returns the total number of lines,
+// which is the value of after for the next call.
 func (l *Logs) Recent(after uint64, most int) (lines []string, ever uint64) {
 	r := &l.recent
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	n := uint64(max(0, most))
-	if after <= r.ever { // a number of an earlier start of the process may be above
+	if after <= r.ever { // a cursor from before a restart may be larger
 		n = min(n, r.ever-after)
 	}
 	for _, line := range r.lines.Newest(int(n)) {
@@ -46,7 +46,8 @@ func (l *Logs) Recent(after uint64, most int) (lines []string, ever uint64) {
 	return lines, r.ever
 }
 
-// Places are where the log goes: the name of the file, "<stdout>" for a console, as RabbitMQ says it, "<syslog>" and "<exchange>".
+// Places lists the destinations as RabbitMQ does: the file name, "<stdout>" for the console, "<syslog>" and
+// "<exchange>".
 func (l *Logs) Places() (places []string) {
 	if l.file != nil {
 		places = append(places, l.file.Name)
@@ -63,7 +64,7 @@ func (l *Logs) Places() (places []string) {
 	return places
 }
 
-// remember keeps the newest lines of all that is written anywhere, as the first output has them.
+// remember keeps the newest lines that any output accepts in memory, in the format of the first output.
 func (l *Logs) remember(outputs []Output) {
 	o := Output{Level: slog.LevelInfo}
 	for i, other := range outputs {

@@ -23,7 +23,7 @@ func TestTheNewestLinesAreRemembered(t *testing.T) {
 		want  string
 	}{
 		{0, 10, "one two three"}, {0, 2, "two three"}, {2, 10, "three"}, {3, 10, ""}, {0, 0, ""}, {0, -1, ""},
-		{99, 2, "two three"}, // counted by an earlier process
+		{99, 2, "two three"}, // a cursor from before a restart
 	} {
 		lines, ever := l.Recent(tt.after, tt.most)
 		var got []string

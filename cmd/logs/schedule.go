@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// Schedule is when a file ends, as RabbitMQ's log.file.rotation.date says it: $D0 is every
-// midnight, $D16 every day at 16, $W0D23 Sundays at 23, $M1D0 the first of each month,
-// $H30 half past every hour. Its zero value is never.
+// Schedule is a rotation schedule in the syntax of RabbitMQ's log.file.rotation.date: $D0 is every midnight, $D16 every
+// day at 16:00, $W0D23 Sundays at 23:00, $M1D0 the first of each month, and $H30 half past every hour. The zero value
+// never rotates.
 type Schedule struct {
 	set                        bool
-	month, week, hour, minutes int // -1: any
+	month, week, hour, minutes int // -1 matches any value
 }
 
-// ParseSchedule reads one; "" is never.
+// ParseSchedule parses a schedule. An empty string means never.
 func ParseSchedule(text string) (Schedule, error) {
 	if text == "" {
 		return Schedule{}, nil
@@ -47,13 +47,13 @@ func ParseSchedule(text string) (Schedule, error) {
 	return s, nil
 }
 
-// After is the first time of the schedule after t; zero if there is none.
+// After returns the first scheduled time after t, or the zero time if there is none.
 func (s Schedule) After(t time.Time) time.Time {
 	if !s.set {
 		return time.Time{}
 	}
 	next := time.Date(t.Year(), t.Month(), t.Day(), t.Hour(), s.minutes, 0, 0, t.Location())
-	for range 24 * 366 * 3 { // a 31st that is a Sunday is never further away
+	for range 24 * 366 * 3 { // three years cover the rarest schedule, a 31st on a given weekday
 		if next.After(t) && s.on(next) {
 			return next
 		}

@@ -15,24 +15,24 @@ import (
 	"time"
 )
 
-// Syslog is a server that takes the log.
+// Syslog configures the syslog output.
 type Syslog struct {
-	// Address is host:port, or the path of a Unix socket as in /dev/log; "": there is none.
+	// Address is host:port or a Unix socket such as /dev/log. If it is empty, syslog is disabled.
 	Address  string
-	Network  string      // of host:port: udp or tcp
-	TLS      *tls.Config // over tcp; nil: none
-	RFC5424  bool        // else the older RFC 3164
-	Identity string      // what it knows the node by
+	Network  string      // udp or tcp; used only with host:port
+	TLS      *tls.Config // optional; requires tcp
+	RFC5424  bool        // false selects RFC 3164
+	Identity string      // the application name in each message
 	Facility Facility
 }
 
-// Facility is what kind of program speaks.
+// Facility is a syslog facility code.
 type Facility int
 
-// facilities are in the order of their numbers, under RabbitMQ's names.
+// facilities holds RabbitMQ's facility names, indexed by code.
 var facilities = strings.Fields("kern user mail daemon auth syslog lpr news uucp cron authpriv ftp ntp audit alert clock local0 local1 local2 local3 local4 local5 local6 local7")
 
-// ParseFacility reads the name of one.
+// ParseFacility parses a facility name.
 func ParseFacility(name string) (Facility, error) {
 	for i, known := range facilities {
 		if name == known {
@@ -43,14 +43,13 @@ func ParseFacility(name string) (Facility, error) {
 }
 
 const (
-	syslogLines   = 4096            // that wait; while there are more, new ones are lost, and counted
-	syslogTimeout = 5 * time.Second // for a connection, and for one line
-	syslogPause   = time.Second     // between attempts
-	syslogMost    = 32 << 10        // bytes of a line, which must fit into a packet
+	syslogLines   = 4096            // buffered lines; further lines are dropped and counted
+	syslogTimeout = 5 * time.Second // limits connecting, and writing one line
+	syslogPause   = time.Second     // delay between attempts
+	syslogMost    = 32 << 10        // maximum line size in bytes, so that a line fits in a datagram
 )
 
-// syslog sends lines. They are handed to a goroutine, so that a server that is slow or away holds up
-// nobody who writes to the log.
+// syslog sends lines from its own goroutine, so that a slow or unreachable server never blocks logging.
 type syslog struct {
 	Syslog
 	host string
@@ -59,10 +58,10 @@ type syslog struct {
 	lines    chan []byte
 	stopping chan struct{}
 	stopped  chan struct{}
-	conn     net.Conn // the goroutine's; nil while there is none
+	conn     net.Conn // used only by the sending goroutine; nil while disconnected
 }
 
-// openSyslog takes lines at once, as a log must, until close.
+// openSyslog returns an output that accepts lines immediately and connects in the background.
 func openSyslog(cfg Syslog) *syslog {
 	host, _ := os.Hostname()
 	s := &syslog{Syslog: cfg, host: cmp.Or(host, "-"), lines: make(chan []byte, syslogLines), stopping: make(chan struct{}), stopped: make(chan struct{})}
@@ -70,15 +69,15 @@ func openSyslog(cfg Syslog) *syslog {
 	return s
 }
 
-// record is what a writer has to know of the record whose line it is given.
+// record passes details of the current log record from a handler to its writer.
 type record struct {
-	mu    sync.Mutex // from the record to its line
+	mu    sync.Mutex // held until the record's line is written
 	level slog.Level
 }
 
 func (r *record) current() *record { return r }
 
-// leveled tells a writer of a record's level, which Write does not see.
+// leveled is a handler that passes each record's level to its writer, which otherwise sees only bytes.
 type leveled struct {
 	slog.Handler
 	to *record
@@ -98,7 +97,7 @@ func (h leveled) WithGroup(name string) slog.Handler { return leveled{h.Handler.
 
 var errSyslogBehind = errors.New("the syslog server is too slow or unreachable")
 
-// Write takes a line of the record that leveled handles.
+// Write receives the formatted record that a leveled handler is currently handling.
 func (s *syslog) Write(line []byte) (int, error) {
 	select {
 	case s.lines <- s.frame(line, time.Now()):
@@ -108,7 +107,7 @@ func (s *syslog) Write(line []byte) (int, error) {
 	}
 }
 
-// frame puts the header before a line, and ends it where the network does not.
+// frame adds the syslog header to a line, and framing for stream transports.
 func (s *syslog) frame(line []byte, now time.Time) []byte {
 	severity := 7
 	switch {
@@ -155,14 +154,14 @@ func (s *syslog) run() {
 				}
 			}
 		case <-s.stopping:
-			for len(s.lines) > 0 && s.send(<-s.lines) { // what was said last matters most
+			for len(s.lines) > 0 && s.send(<-s.lines) { // the last lines before an exit matter most
 			}
 			return
 		}
 	}
 }
 
-// send tells whether a line has gone.
+// send reports whether the line was sent.
 func (s *syslog) send(line []byte) bool {
 	if s.conn == nil {
 		conn, err := s.dial()
@@ -199,7 +198,7 @@ func (s *syslog) hangUp() {
 	}
 }
 
-// close sends what waits, for a moment: the process must end though the server is slow or away.
+// close flushes the buffered lines with a short timeout, so that a slow server cannot delay the exit.
 func (s *syslog) close() {
 	close(s.stopping)
 	select {

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// A server of each kind hears the lines that its level lets through, each with its header.
+// On each transport, the server receives the lines at or above its level, with the correct header.
 func TestSyslog(t *testing.T) {
 	host, err := os.Hostname()
 	if err != nil {
@@ -60,7 +60,7 @@ func TestSyslog(t *testing.T) {
 	}
 }
 
-// listen is a server for what cfg says.
+// listen starts a syslog server for the transport in cfg.
 func listen(t *testing.T, cfg Syslog) (address string, heard <-chan string) {
 	t.Helper()
 	lines := make(chan string, 10)
@@ -116,7 +116,7 @@ func listen(t *testing.T, cfg Syslog) (address string, heard <-chan string) {
 	return conn.LocalAddr().String(), lines
 }
 
-// Nobody who writes to the log waits for a server that is away, and what is lost is counted.
+// An unreachable server does not block logging, and the dropped lines are counted.
 func TestASyslogServerThatIsAway(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -132,7 +132,7 @@ func TestASyslogServerThatIsAway(t *testing.T) {
 	for range syslogLines + 10 {
 		l.Logger().Info("x")
 	}
-	if lost := l.outs[0].(output).lost.Load(); lost < 9 || lost > 10 { // the goroutine may have one in its hands
+	if lost := l.outs[0].(output).lost.Load(); lost < 9 || lost > 10 { // the sending goroutine may hold one line
 		t.Errorf("%d lines are lost, want 9 or 10", lost)
 	}
 	if err := l.Close(); err != nil {

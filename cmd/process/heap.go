@@ -26,7 +26,7 @@ func releaseHeap() {
 	runtime.GC() // the contents of a sync.Pool survive one collection
 	pieces := make([]strings.Builder, min(usableIdleHeap(), touchBytes)/touchPiece)
 	for i := range pieces {
-		pieces[i].Grow(touchPiece) // unlike make, it clears nothing
+		pieces[i].Grow(touchPiece) // unlike make, Grow does not zero the memory
 	}
 	runtime.KeepAlive(pieces)
 	debug.FreeOSMemory()

@@ -31,7 +31,7 @@ func TestReleasingTheHeapDoesNotTouchIt(t *testing.T) {
 	}
 }
 
-// Go keeps tables for all addresses that the heap ever had.
+// The Go runtime keeps metadata for every address that the heap has ever used.
 func TestReleasingTheHeapDoesNotMakeItLarger(t *testing.T) {
 	pages := make([][]byte, 4096)
 	for i := range pages {
