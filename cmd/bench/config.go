@@ -138,7 +138,8 @@ func (c *Config) checkClients() error {
 	case c.Publishers == 0 && c.Count != 0 && c.AutoAck:
 		return errors.New("--autoack would remove more than --count messages from the queue; remove one of the two flags")
 	case publishers*int64(c.ConfirmWindow) > unconfirmedMax:
-		return fmt.Errorf("--publishers %d with --confirm %d allows more than %d unconfirmed messages; lower one of them", c.Publishers, c.ConfirmWindow, unconfirmedMax)
+		return fmt.Errorf("--publishers %d with --confirm %d allows more than %d unconfirmed messages; lower one of them",
+			c.Publishers, c.ConfirmWindow, unconfirmedMax)
 	case publishers*int64(c.SizeBytes) > bufferBytesMax:
 		return fmt.Errorf("--publishers %d with --size %d needs more than %d MiB of buffers; lower one of them", c.Publishers, c.SizeBytes, bufferBytesMax>>20)
 	case c.AutoAck && c.AckEvery > 1:

@@ -77,7 +77,11 @@ func (k *consumer) receive(deliver []byte) error {
 	if err != nil {
 		return err
 	}
-	if (!cfg.AutoAck && k.closing.Load()) || (cfg.Publishers == 0 && cfg.Count > 0 && s.claimed.Add(1) > cfg.Count) {
+	skip := !cfg.AutoAck && k.closing.Load()
+	if !skip && cfg.Publishers == 0 && cfg.Count > 0 {
+		skip = s.claimed.Add(1) > cfg.Count
+	}
+	if skip {
 		return nil // stays unacknowledged, so the broker requeues it
 	}
 	k.consumed++

@@ -191,11 +191,13 @@ func (r *run) warnings(result *Result) []string {
 	warn(m.Unsent > 0, "The publishers were behind the requested rate: %d messages were due but never sent.", m.Unsent)
 	warn(m.Unsent+m.Unconfirmed+m.Undelivered > 0, "Messages that never completed count with the time they had waited, so the latencies are lower bounds.")
 	warn(r.cfg.endToEnd() && !r.cfg.timestamped(), "End-to-end latency needs messages of at least %d bytes, which hold a timestamp.", stampBytes)
-	warn(r.cfg.ConfirmWindow == 0 && r.cfg.Consumers == 0 && r.cfg.Rate == 0, "Without confirms or consumers, the sent rate includes messages that were still in network buffers.")
+	warn(r.cfg.ConfirmWindow == 0 && r.cfg.Consumers == 0 && r.cfg.Rate == 0,
+		"Without confirms or consumers, the sent rate includes messages that were still in network buffers.")
 	foreign := m.Consumed - r.stats.recognized.Load()
 	warn(r.cfg.endToEnd() && r.cfg.timestamped() && foreign > 0, "%d consumed messages were not published by this run, and have no end-to-end latency.", foreign)
 	warn(r.existing, "The queue type setting does not apply to the queues that already existed.")
-	warn(r.backlog > 0 && r.cfg.endToEnd(), "Existing queues held %d messages at the start. Those consumed before publishing began count in the total, but not in the rate.", r.backlog)
+	warn(r.backlog > 0 && r.cfg.endToEnd(),
+		"Existing queues held %d messages at the start. Those consumed before publishing began count in the total, but not in the rate.", r.backlog)
 	if reason := r.stats.blockedReason.Load(); reason != nil {
 		warn(true, "The broker blocked publishers during the run: %q.", *reason)
 	}
@@ -209,7 +211,8 @@ func (m Messages) rejected() error {
 		errs = append(errs, fmt.Errorf("the broker nacked %d messages; check its log and the queues' length limits", m.Nacked))
 	}
 	if m.Returned > 0 {
-		errs = append(errs, fmt.Errorf("the broker returned %d messages as unroutable; check that the queues exist and that all URLs lead to the same cluster and virtual host", m.Returned))
+		errs = append(errs, fmt.Errorf("the broker returned %d messages as unroutable; "+
+			"check that the queues exist and that all URLs lead to the same cluster and virtual host", m.Returned))
 	}
 	return errors.Join(errs...)
 }

@@ -14,12 +14,16 @@ import (
 func (s *Settings) backends() []Setting {
 	a := &s.Node.Auth
 	return []Setting{
-		{Keys: "auth_backends.$ auth_backends.$.authn auth_backends.$.authz", Flag: "auth-backends", Default: "internal", Read: chain, Value: parsed(&a.Backends, "list", steps),
-			Meaning: "Authentication and authorization backends, tried in order: internal (Warren's user database), oauth2 (the password is a token), http, ldap or cache (see auth_cache.cached_backend). " +
+		{Keys: "auth_backends.$ auth_backends.$.authn auth_backends.$.authz", Flag: "auth-backends",
+			Default: "internal", Read: chain, Value: parsed(&a.Backends, "list", steps),
+			Meaning: "Authentication and authorization backends, tried in order: internal (Warren's user database), " +
+				"oauth2 (the password is a token), http, ldap or cache (see auth_cache.cached_backend). " +
 				"A pair such as http:internal authenticates with the first backend and authorizes with the second."},
-		{Keys: "http_dispatch.auth_backends.$ http_dispatch.auth_backends.$.authn http_dispatch.auth_backends.$.authz", Flag: "management-backends", Read: chain, Value: parsed(&a.APIBackends, "list", steps),
+		{Keys: "http_dispatch.auth_backends.$ http_dispatch.auth_backends.$.authn http_dispatch.auth_backends.$.authz",
+			Flag: "management-backends", Read: chain, Value: parsed(&a.APIBackends, "list", steps),
 			Meaning: "Authentication and authorization backends for the HTTP API and the management UI (default: the value of auth_backends)."},
-		{Keys: "auth_cache.cached_backend auth_cache.cached_backend.authn auth_cache.cached_backend.authz", Flag: "auth-cache-backend", OldFlag: "auth-cache-of", Default: "internal", Read: either, Value: parsed(&a.Cache.Of, "backend", step),
+		{Keys: "auth_cache.cached_backend auth_cache.cached_backend.authn auth_cache.cached_backend.authz", Flag: "auth-cache-backend",
+			OldFlag: "auth-cache-of", Default: "internal", Read: either, Value: parsed(&a.Cache.Of, "backend", step),
 			Meaning: "Backend whose results the cache backend stores. The internal backend is never cached, because a direct lookup is faster."},
 		{Keys: "auth_cache.cache_ttl", Flag: "auth-cache-ttl", OldFlag: "auth-cache-time", Default: "15s", Value: duration(&a.Cache.Time, time.Millisecond),
 			Meaning: "How long the cache backend keeps a result. A number without a unit is in milliseconds."},
@@ -33,7 +37,8 @@ func (s *Settings) httpBackend() []Setting {
 	h, reach := &s.Node.Auth.HTTP, &s.Node.Auth.HTTPService
 	const there = "http://localhost:8000/auth/"
 	return []Setting{
-		{Keys: "auth_http.user_path", Flag: "auth-http-user-path", Default: there + "user", Value: text(&h.User), Meaning: "URL that the HTTP backend calls to authenticate a user."},
+		{Keys: "auth_http.user_path", Flag: "auth-http-user-path", Default: there + "user",
+			Value: text(&h.User), Meaning: "URL that the HTTP backend calls to authenticate a user."},
 		{Keys: "auth_http.vhost_path", Flag: "auth-http-vhost-path", Default: there + "vhost", Value: text(&h.VHost),
 			Meaning: "URL that the HTTP backend calls to authorize access to a virtual host."},
 		{Keys: "auth_http.resource_path", Flag: "auth-http-resource-path", Default: there + "resource", Value: text(&h.Resource),
@@ -45,7 +50,8 @@ func (s *Settings) httpBackend() []Setting {
 		{Keys: "auth_http.http_method", Flag: "auth-http-method", Default: "get", Value: oneOf(&h.Post, choice[bool]{"get", false}, choice[bool]{"post", true}),
 			Meaning: "HTTP method for requests to the authentication service. With post, passwords stay out of URLs, which the service may log."},
 		{Keys: "auth_http.request_timeout", Flag: "auth-http-timeout", Default: "15s", Value: duration(&h.Timeout, time.Millisecond),
-			Meaning: "Time limit for a request to the authentication service. The client is refused if the request times out. A number without a unit is in milliseconds."},
+			Meaning: "Time limit for a request to the authentication service. " +
+				"The client is refused if the request times out. A number without a unit is in milliseconds."},
 		{Keys: "auth_http.connection_timeout", Flag: "auth-http-connection-timeout", Default: "15s", Value: duration(&reach.Connect, time.Millisecond),
 			Meaning: "Time limit for connecting to the authentication service. It counts toward the request timeout. A number without a unit is in milliseconds."},
 		{Keys: "auth_http.authorization_failure_disclosure", Flag: "auth-http-disclose", Default: "false", Value: boolean(&h.Disclose),
@@ -68,7 +74,8 @@ func unverified(to *bool) *value[bool] {
 }
 
 // backendNames holds RabbitMQ's short backend names. Its module names are also accepted.
-var backendNames = map[string]node.Backend{"internal": node.Internal, "oauth2": node.OAuth2, "oauth": node.OAuth2, "http": node.HTTP, "ldap": node.LDAP, "cache": node.Cached}
+var backendNames = map[string]node.Backend{"internal": node.Internal, "oauth2": node.OAuth2,
+	"oauth": node.OAuth2, "http": node.HTTP, "ldap": node.LDAP, "cache": node.Cached}
 
 func backend(name string) (node.Backend, error) {
 	b, ok := backendNames[strings.TrimPrefix(name, "rabbit_auth_backend_")]

@@ -34,7 +34,8 @@ func (s *Settings) warnOfCleartext() {
 	s.warnOfPlainHTTP("auth_http.topic_path", a.HTTP.Topic, "grant access to any topic")
 	for _, server := range a.LDAP.Servers {
 		if !a.LDAP.OverTLS && !a.LDAP.StartTLS && !auth.IsLoopbackHost(server) {
-			s.warn("INSECURE: auth_ldap.servers uses LDAP without TLS to %s, so an attacker on the network can %s; set auth_ldap.use_ssl or auth_ldap.use_starttls to true",
+			s.warn("INSECURE: auth_ldap.servers uses LDAP without TLS to %s, so an attacker on the network can %s; "+
+				"set auth_ldap.use_ssl or auth_ldap.use_starttls to true",
 				s.unlessEncrypted(server), logins)
 		}
 	}

@@ -23,7 +23,8 @@ func (s *Settings) decoder() []Setting {
 			Meaning: "Cipher of encrypted configuration values: " + strings.Join(encrypted.Ciphers(), ", ") + "."},
 		{Keys: decoderKeys + "hash", Flag: "config-entry-decoder-hash", Default: encrypted.DefaultHash, Value: nameOf(&k.Hash, encrypted.Hashes()),
 			Meaning: "Hash function that derives the decryption key from the passphrase: " + strings.Join(encrypted.Hashes(), ", ") + "."},
-		{Keys: decoderKeys + "iterations", Flag: "config-entry-decoder-iterations", Default: strconv.Itoa(encrypted.DefaultIterations), Value: number(&k.Iterations, 0),
+		{Keys: decoderKeys + "iterations", Flag: "config-entry-decoder-iterations",
+			Default: strconv.Itoa(encrypted.DefaultIterations), Value: number(&k.Iterations, 0),
 			Meaning: "Number of PBKDF2 iterations that derive the decryption key from the passphrase."},
 	}
 }

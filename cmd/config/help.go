@@ -22,7 +22,8 @@ func Topics() []Topic {
 		{"settings", "Configuration files, environment variables and encrypted values",
 			"You can set each setting with a flag, an environment variable or a key in a configuration file. " +
 				"Flags override WARREN_* variables, which override RABBITMQ_* variables, which override files. " +
-				"Each flag has a variable with the same name, in uppercase and with the prefix WARREN_. For example, the variable for --cluster-name is WARREN_CLUSTER_NAME.\n\n" +
+				"Each flag has a variable with the same name, in uppercase and with the prefix WARREN_. " +
+				"For example, the variable for --cluster-name is WARREN_CLUSTER_NAME.\n\n" +
 				"Configuration files use the rabbitmq.conf format. Sizes accept units such as MB and MiB. Durations accept units such as 30s, 10m and 7d."},
 		{"node", "Node name, data directory and AMQP listeners", ""},
 		{"cluster", "Cluster formation, replication and cluster-wide limits",

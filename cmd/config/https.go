@@ -24,7 +24,8 @@ func overHTTPS(flag, listener string, f *tlsfiles.Files, folders ...string) []Se
 		{Keys: keys("keyfile"), Flag: flag + "-key", Value: text(&f.Key), Meaning: "PEM file with the private key of the " + listener + "."},
 		{Keys: keys("password"), Flag: flag + "-key-password", Secret: true, Value: text(&f.Password),
 			Meaning: "Password of the private key of the " + listener + ", if the key is encrypted."},
-		{Keys: keys("cacertfile"), Flag: flag + "-ca", Value: text(&f.CA), Meaning: "PEM file with the CA certificates that verify client certificates on the " + listener + "."},
+		{Keys: keys("cacertfile"), Flag: flag + "-ca", Value: text(&f.CA),
+			Meaning: "PEM file with the CA certificates that verify client certificates on the " + listener + "."},
 		{Keys: keys("verify", "fail_if_no_peer_cert"), Flag: flag + "-verify", Default: "none", Read: verify, Value: clientCerts(&f.ClientCerts),
 			Meaning: "Verification of client certificates on the " + listener + ": none, peer (verify a certificate if the client presents one) or require. " +
 				"In a configuration file, use verify_none or verify_peer, and set fail_if_no_peer_cert to true to require a certificate."},

@@ -105,7 +105,8 @@ func (s *Settings) checkKey(line conf.Setting) error {
 	case slices.ContainsFunc(patterns, func(p string) bool { return conf.Matches(p, line.Key) }):
 		return nil
 	case weakensSecurity(line):
-		return fmt.Errorf("%s: %s = %s is not supported, and ignoring it would weaken security; remove the setting to start without this check", line.Place(), line.Key, line.Value)
+		return fmt.Errorf("%s: %s = %s is not supported, and ignoring it would weaken security; remove the setting to start without this check",
+			line.Place(), line.Key, line.Value)
 	case implied[line.Key] != "" && slices.Contains(strings.Fields(implied[line.Key]), line.Value):
 		return nil
 	case conf.Known(line.Key):

@@ -16,9 +16,11 @@ func (s *Settings) ldapBackend() []Setting {
 	rows := []Setting{
 		{Keys: "auth_ldap.servers.$ auth_ldap.servers", Flag: "auth-ldap-servers", Read: items, Value: wordsOrNone(&l.Servers),
 			Meaning: "Host names or IP addresses of the LDAP servers, comma separated. They are tried in order until one is reachable."},
-		{Keys: "auth_ldap.port", Flag: "auth-ldap-port", Default: "389", Value: number(&l.Port, 0), Meaning: "Port of the LDAP servers. LDAP over TLS usually uses 636."},
+		{Keys: "auth_ldap.port", Flag: "auth-ldap-port", Default: "389", Value: number(&l.Port, 0),
+			Meaning: "Port of the LDAP servers. LDAP over TLS usually uses 636."},
 		{Keys: "auth_ldap.use_ssl", Flag: "auth-ldap-tls", Default: "false", Value: boolean(&l.OverTLS), Meaning: "Connect to the LDAP servers over TLS (LDAPS)."},
-		{Keys: "auth_ldap.use_starttls", Flag: "auth-ldap-starttls", Default: "false", Value: boolean(&l.StartTLS), Meaning: "Upgrade LDAP connections to TLS with StartTLS."},
+		{Keys: "auth_ldap.use_starttls", Flag: "auth-ldap-starttls", Default: "false",
+			Value: boolean(&l.StartTLS), Meaning: "Upgrade LDAP connections to TLS with StartTLS."},
 		{Keys: "auth_ldap.timeout", Flag: "auth-ldap-timeout", Default: "15s", Value: bounded(&l.Timeout),
 			Meaning: "Time limit for an LDAP request, including the time to connect. The client is refused if the request times out. " +
 				"A number without a unit is in milliseconds, and infinity means 1 minute."},
@@ -30,7 +32,8 @@ func (s *Settings) ldapBackend() []Setting {
 		{Keys: "auth_ldap.user_bind_pattern", Flag: "auth-ldap-bind-name", Value: text(&l.BindName),
 			Meaning: "Pattern for the name that a user binds with, if that name differs from the DN, such as ${username}@example.com."},
 		{Keys: "auth_ldap.dn_lookup_attribute", Flag: "auth-ldap-lookup-attribute", Value: orNothing(&l.LookupAttribute),
-			Meaning: "LDAP attribute used to look up a user's DN, such as userPrincipalName. The lookup finds the entry in which this attribute equals the result of auth_ldap.user_dn_pattern."},
+			Meaning: "LDAP attribute used to look up a user's DN, such as userPrincipalName. " +
+				"The lookup finds the entry in which this attribute equals the result of auth_ldap.user_dn_pattern."},
 		{Keys: "auth_ldap.dn_lookup_base", Flag: "auth-ldap-lookup-base", Value: orNothing(&l.LookupBase), Meaning: "Base DN for user lookups."},
 		{Keys: "auth_ldap.group_lookup_base", Flag: "auth-ldap-group-base", Value: orNothing(&l.GroupBase),
 			Meaning: "Base DN for the nested group searches of in_group_nested queries (default: the value of auth_ldap.dn_lookup_base)."},
@@ -42,9 +45,11 @@ func (s *Settings) ldapBackend() []Setting {
 	}
 	return append(rows,
 		Setting{Keys: "auth_ldap.queries.vhost_access", Flag: "auth-ldap-vhost", Default: "{constant, true}", Value: query(&l.VHost, ldap.CheckQuery),
-			Meaning: "LDAP query that authorizes access to a virtual host, in RabbitMQ's query syntax, such as {in_group, \"cn=${vhost},ou=groups,dc=example,dc=com\"}."},
+			Meaning: "LDAP query that authorizes access to a virtual host, in RabbitMQ's query syntax, " +
+				"such as {in_group, \"cn=${vhost},ou=groups,dc=example,dc=com\"}."},
 		Setting{Keys: "auth_ldap.queries.resource_access", Flag: "auth-ldap-resource", Default: "{constant, true}", Value: query(&l.Resource, ldap.CheckQuery),
-			Meaning: "LDAP query that authorizes access to an exchange or queue. It can use ${name}, ${resource} and ${permission}. A connection caches granted access for 30 seconds."},
+			Meaning: "LDAP query that authorizes access to an exchange or queue. " +
+				"It can use ${name}, ${resource} and ${permission}. A connection caches granted access for 30 seconds."},
 		Setting{Keys: "auth_ldap.queries.topic_access", Flag: "auth-ldap-topic", Default: "{constant, true}", Value: query(&l.Topic, ldap.CheckQuery),
 			Meaning: "LDAP query that authorizes a routing key on a topic exchange. It can use ${routing_key}."},
 		Setting{Keys: "auth_ldap.queries.tags", Flag: "auth-ldap-tags", Default: "[]", Value: query(&l.Tags, ldap.CheckTags),
@@ -58,8 +63,10 @@ func (s *Settings) ldapBackend() []Setting {
 			Meaning: "Whether to verify the certificates of the LDAP servers: verify_peer or verify_none."},
 		Setting{Keys: "auth_ldap.ssl_options.sni", Flag: "auth-ldap-server-name", Value: orNothing(&l.ServerName),
 			Meaning: "Host name expected in the certificates of the LDAP servers (default: the name in auth_ldap.servers)."},
-		Setting{Keys: "auth_ldap.ssl_options.certfile", Flag: "auth-ldap-cert", Value: text(&files.Cert), Meaning: "PEM file with the client certificate presented to the LDAP servers."},
-		Setting{Keys: "auth_ldap.ssl_options.keyfile", Flag: "auth-ldap-key", Value: text(&files.Key), Meaning: "PEM file with the private key of the LDAP client certificate."},
+		Setting{Keys: "auth_ldap.ssl_options.certfile", Flag: "auth-ldap-cert", Value: text(&files.Cert),
+			Meaning: "PEM file with the client certificate presented to the LDAP servers."},
+		Setting{Keys: "auth_ldap.ssl_options.keyfile", Flag: "auth-ldap-key", Value: text(&files.Key),
+			Meaning: "PEM file with the private key of the LDAP client certificate."},
 		Setting{Keys: "auth_ldap.ssl_options.password", Flag: "auth-ldap-key-password", Secret: true, Value: text(&files.Password),
 			Meaning: "Password of the private key in auth_ldap.ssl_options.keyfile, if the key is encrypted."},
 	)
@@ -69,9 +76,11 @@ func (s *Settings) ldapBackend() []Setting {
 func login(key, flag, purpose string, to *ldap.Login) []Setting {
 	return []Setting{
 		{Keys: key, Flag: flag + "-as", Default: "as_user", Value: oneOf(&to.Anonymous, choice[bool]{"as_user", false}, choice[bool]{"anon", true}),
-			Meaning: "Identity that binds to LDAP for " + purpose + ": as_user (the user who is logging in) or anon (anonymous). To use a service account instead, set " + key + ".user_dn and " + key + ".password."},
+			Meaning: "Identity that binds to LDAP for " + purpose +
+				": as_user (the user who is logging in) or anon (anonymous). To use a service account instead, set " + key + ".user_dn and " + key + ".password."},
 		{Keys: key + ".user_dn", Flag: flag + "-dn", Value: text(&to.DN), Meaning: "DN of the service account for LDAP " + purpose + "."},
-		{Keys: key + ".password", Flag: flag + "-password", Secret: true, Value: text(&to.Password), Meaning: "Password of the service account for LDAP " + purpose + "."},
+		{Keys: key + ".password", Flag: flag + "-password", Secret: true, Value: text(&to.Password),
+			Meaning: "Password of the service account for LDAP " + purpose + "."},
 	}
 }
 

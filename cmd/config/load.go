@@ -28,7 +28,8 @@ func (s *Settings) Load(from conf.Sources) error {
 	lines, err := s.readFiles(from)
 	decoder, rest := s.rows()
 	err = errors.Join(err, decoder.apply(lines), decoder.fromVariables(from), decoder.fromFlags(given, from))
-	err = errors.Join(err, s.fromFiles(rest, lines), s.fromRabbitMQsVariables(from), s.fromRabbitMQsPlugins(from), rest.fromVariables(from), rest.fromFlags(given, from))
+	err = errors.Join(err, s.fromFiles(rest, lines), s.fromRabbitMQsVariables(from),
+		s.fromRabbitMQsPlugins(from), rest.fromVariables(from), rest.fromFlags(given, from))
 	if err := errors.Join(err, s.completePlugins(), s.locate()); err != nil {
 		return err
 	}

@@ -14,14 +14,17 @@ import (
 func (s *Settings) management() []Setting {
 	m := &s.Node.Management
 	return slices.Concat([]Setting{
-		{Keys: "management.tcp.port management.tcp.ip " + oldListener + " management.ssl.port management.ssl.ip management.ssl.certfile", Flag: "management", Default: ":15672",
+		{Keys: "management.tcp.port management.tcp.ip " + oldListener +
+			" management.ssl.port management.ssl.ip management.ssl.certfile", Flag: "management", Default: ":15672",
 			Value: addressOrNone(&m.Listen), Read: plainManagement,
 			Meaning: "HTTP address of the management UI and the HTTP API. With none, the API is available only over HTTPS and on the local control socket. " +
 				"A configuration file that sets only the management.ssl keys also disables this listener."},
-		{Keys: "management.ssl.port management.ssl.ip management.ssl.certfile " + oldListener, Flag: "management-tls", Default: "none", Value: addressOrNone(&m.TLSListen), Read: secureManagement,
+		{Keys: "management.ssl.port management.ssl.ip management.ssl.certfile " + oldListener, Flag: "management-tls",
+			Default: "none", Value: addressOrNone(&m.TLSListen), Read: secureManagement,
 			Meaning: "HTTPS address of the management UI and the HTTP API, such as :15671."},
 	}, overHTTPS("management-tls", "management HTTPS listener", &m.TLS, "management.ssl", "management.listener.ssl_opts"), []Setting{
-		{Keys: "management.path_prefix", Flag: "management-prefix", Value: text(&m.Front.Prefix), Meaning: "Path prefix of the management UI and the HTTP API, such as /rabbit."},
+		{Keys: "management.path_prefix", Flag: "management-prefix", Value: text(&m.Front.Prefix),
+			Meaning: "Path prefix of the management UI and the HTTP API, such as /rabbit."},
 		{Keys: "management.cors.allow_origins.$ management.cors.allow_origins", Flag: "management-origins", Value: words(&m.Front.Origins), Read: items,
 			Meaning: "Origins that can call the HTTP API from a browser (CORS), comma separated."},
 		{Keys: "management.cors.max_age", Flag: "management-origins-age", Default: "30m", Value: duration(&m.Front.MaxAge, time.Second),
@@ -40,13 +43,15 @@ func (s *Settings) management() []Setting {
 			Meaning: "Refuse requests to add or remove queue replicas over the HTTP API. warrenctl on a node's own machine can still change replicas."},
 		{Keys: "management.login_session_timeout", Flag: "management-session", Default: "0", Value: duration(&m.SessionTimeout, time.Minute),
 			Meaning: "How long a login to the management UI lasts. A number without a unit is in minutes. With 0, the login lasts until the browser tab is closed."},
-		{Keys: "cluster_tags.$", Value: tags(&m.ClusterTags), Read: lines, Meaning: "Cluster tags reported by /api/overview. The global parameter cluster_tags overrides them."},
+		{Keys: "cluster_tags.$", Value: tags(&m.ClusterTags), Read: lines,
+			Meaning: "Cluster tags reported by /api/overview. The global parameter cluster_tags overrides them."},
 		{Keys: "node_tags.$", Value: tags(&m.NodeTags), Read: lines, Meaning: "Tags of this node, reported by /api/overview."},
 		{Keys: "management.sample_retention_policies.global.$", Default: "60:1,600:5,3600:60", Value: retention(&m.GlobalSamples), Read: spans,
 			Meaning: "Retention of chart samples for the node and its virtual hosts. The key ends in the retention period (minute, hour, day or a number of seconds). " +
 				"The value is the sampling interval in seconds."},
 		{Keys: "management.sample_retention_policies.basic.$", Default: "60:1,600:10", Value: retention(&m.BasicSamples), Read: spans,
-			Meaning: "Retention of chart samples for each queue, exchange, connection and channel. The key ends in the retention period, and the value is the sampling interval in seconds. " +
+			Meaning: "Retention of chart samples for each queue, exchange, connection and channel. " +
+				"The key ends in the retention period, and the value is the sampling interval in seconds. " +
 				"A node keeps at most 1000 samples per object."},
 	})
 }

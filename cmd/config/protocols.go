@@ -30,9 +30,11 @@ func tcpListeners(name, port, tlsPort string, l *node.Listeners) []Setting {
 	p := strings.ToLower(name)
 	return keyed(
 		Setting{Keys: p + ".listeners.tcp.$ " + p + ".listeners.tcp", Flag: p + "-listen", Value: addresses(&l.Listen, node.Nowhere), Read: items,
-			Meaning: "Addresses of the " + name + " listeners without TLS, comma separated, or none. An address turns " + name + " on (default: :" + port + " if rabbitmq_" + p + " is enabled)."},
+			Meaning: "Addresses of the " + name + " listeners without TLS, comma separated, or none. An address turns " +
+				name + " on (default: :" + port + " if rabbitmq_" + p + " is enabled)."},
 		Setting{Keys: p + ".listeners.ssl.$ " + p + ".listeners.ssl", Flag: p + "-tls-listen", Value: addresses(&l.TLSListen, ""), Read: items,
-			Meaning: "Addresses of the " + name + " listeners with TLS, comma separated, such as :" + tlsPort + ". An address turns " + name + " on. The listeners use the ssl_options settings (default: none)."},
+			Meaning: "Addresses of the " + name + " listeners with TLS, comma separated, such as :" + tlsPort +
+				". An address turns " + name + " on. The listeners use the ssl_options settings (default: none)."},
 		proxyProtocol(p, name, l),
 		Setting{Keys: p + ".tcp_listen_options.backlog", Flag: p + "-tcp-backlog", Default: "0", Value: number(&l.Sockets.Backlog, 0),
 			Meaning: "Maximum number of " + name + " connections waiting to be accepted. 0 uses the kernel's maximum."},
@@ -68,7 +70,8 @@ func (s *Settings) stomp() []Setting {
 			Meaning: "Time limit for a STOMP client to log in. A number without a unit is in milliseconds."},
 		Setting{Keys: "stomp.default_vhost", Default: "/", Value: text(&c.DefaultVHost), Meaning: "Virtual host of STOMP clients that send no host header."},
 		Setting{Keys: "stomp.default_topic_exchange", Default: "amq.topic", Value: text(&c.DefaultTopicExchange), Meaning: "Exchange of /topic destinations."},
-		Setting{Keys: "stomp.default_nack_requeue", Default: "true", Value: boolean(&c.DefaultNackRequeue), Meaning: "Requeue the message if a NACK frame has no requeue header."},
+		Setting{Keys: "stomp.default_nack_requeue", Default: "true", Value: boolean(&c.DefaultNackRequeue),
+			Meaning: "Requeue the message if a NACK frame has no requeue header."},
 		Setting{Keys: "stomp.hide_server_info", Default: "false", Value: boolean(&c.HideServerInfo), Meaning: "Omit the server header from the CONNECTED frame."},
 		Setting{Keys: "stomp.max_frame_size", Default: "4MiB", Value: size(&c.MaxFrameSize), Meaning: "Maximum size of a STOMP frame, including its headers."},
 		Setting{Keys: "stomp.max_frame_size_unauthenticated", Default: "64KiB", Value: size(&c.MaxFrameSizeUnauthenticated),
@@ -90,7 +93,8 @@ func (s *Settings) mqtt() []Setting {
 		Setting{Keys: "mqtt.ssl_cert_login", Default: "false", Value: boolean(&c.CertLogin),
 			Meaning: "Log in MQTT clients that send no credentials as the user that their certificate names (see ssl_cert_login_from)."},
 		Setting{Keys: "mqtt.ssl_cert_client_id_from", Value: clientIDField,
-			Meaning: "Field of the client certificate that the MQTT client ID must equal: distinguished_name, common_name or subject_alternative_name (default: no check)."},
+			Meaning: "Field of the client certificate that the MQTT client ID must equal: " +
+				"distinguished_name, common_name or subject_alternative_name (default: no check)."},
 		Setting{Keys: "mqtt.ssl_cert_login_san_type", Default: "dns", Value: sanType(&s.clientID.SANType),
 			Meaning: "Type of the subject alternative name, if mqtt.ssl_cert_client_id_from is subject_alternative_name."},
 		Setting{Keys: "mqtt.ssl_cert_login_san_index", Default: "0", Value: number(&s.clientID.SANIndex, 0),
@@ -101,22 +105,30 @@ func (s *Settings) mqtt() []Setting {
 			Meaning: "Close an MQTT connection when a publish or a subscription is denied."},
 		Setting{Keys: "mqtt.vhost", Default: "/", Value: text(&c.VHost), Meaning: "Virtual host of MQTT clients that do not select one."},
 		Setting{Keys: "mqtt.exchange", Default: "amq.topic", Value: text(&c.Exchange), Meaning: "Topic exchange that carries all MQTT messages."},
-		Setting{Keys: "mqtt.prefetch", Default: "10", Value: number(&c.Prefetch, 0), Meaning: "Maximum number of unacknowledged QoS 1 and QoS 2 messages sent to one client."},
+		Setting{Keys: "mqtt.prefetch", Default: "10", Value: number(&c.Prefetch, 0),
+			Meaning: "Maximum number of unacknowledged QoS 1 and QoS 2 messages sent to one client."},
 		Setting{Keys: "mqtt.mailbox_soft_limit", Default: "200", Value: number(&c.MailboxSoftLimit, 0),
 			Meaning: "Number of QoS 0 messages that can wait for a slow MQTT client before further ones are dropped. 0 means no limit on the number."},
-		Setting{Keys: "mqtt.max_session_expiry_interval_seconds", Flag: "mqtt-max-session-expiry", Default: "86400", Value: number(&c.MaxSessionExpiry, mqtt.NeverExpires),
+		Setting{Keys: "mqtt.max_session_expiry_interval_seconds", Flag: "mqtt-max-session-expiry",
+			Default: "86400", Value: number(&c.MaxSessionExpiry, mqtt.NeverExpires),
 			Meaning: "Maximum number of seconds that an MQTT session is kept after its client disconnects, or infinity."},
 		Setting{Keys: "mqtt.durable_queue_type", Default: "classic", Value: oneOf(&c.QuorumQueues, choice[bool]{"classic", false}, choice[bool]{"quorum", true}),
 			Meaning: "Type of the queues of persistent MQTT sessions. Both types are replicated."},
 		Setting{Keys: "mqtt.max_packet_size_authenticated", Flag: "mqtt-max-packet-size", Default: "16MiB", Value: size(&c.MaxPacketSize),
 			Meaning: "Maximum size of an MQTT packet. max_message_size applies if it is lower."},
-		Setting{Keys: "mqtt.max_packet_size_unauthenticated", Default: "64KiB", Value: size(&c.MaxPacketSizeUnauthenticated), Meaning: "Maximum size of an MQTT CONNECT packet."},
-		Setting{Keys: "mqtt.topic_alias_maximum", Default: "16", Value: number(&c.TopicAliasMaximum, 0), Meaning: "Maximum number of MQTT 5 topic aliases per connection, in each direction."},
-		Setting{Keys: "mqtt.sparkplug", Default: "false", Value: boolean(&c.Sparkplug), Meaning: "Replace the dot of a Sparkplug topic prefix such as spBv1.0 with three underscores in routing keys."},
-		Setting{Keys: "mqtt.retained_message_store.max_messages", Flag: "mqtt-retained-max-messages", Default: "100000", Value: number(&limits.RetainedMessages, math.MaxInt64),
+		Setting{Keys: "mqtt.max_packet_size_unauthenticated", Default: "64KiB",
+			Value: size(&c.MaxPacketSizeUnauthenticated), Meaning: "Maximum size of an MQTT CONNECT packet."},
+		Setting{Keys: "mqtt.topic_alias_maximum", Default: "16", Value: number(&c.TopicAliasMaximum, 0),
+			Meaning: "Maximum number of MQTT 5 topic aliases per connection, in each direction."},
+		Setting{Keys: "mqtt.sparkplug", Default: "false", Value: boolean(&c.Sparkplug),
+			Meaning: "Replace the dot of a Sparkplug topic prefix such as spBv1.0 with three underscores in routing keys."},
+		Setting{Keys: "mqtt.retained_message_store.max_messages", Flag: "mqtt-retained-max-messages",
+			Default: "100000", Value: number(&limits.RetainedMessages, math.MaxInt64),
 			Meaning: "Maximum number of retained messages in the cluster. 0 selects the default. Use the same value on all nodes."},
-		Setting{Keys: "mqtt.retained_message_store.max_size_bytes", Flag: "mqtt-retained-max-size", Default: "64MiB", Value: sizeOrInfinity(&limits.RetainedBytes, math.MaxInt64),
-			Meaning: "Maximum total size of the retained messages in the cluster, up to 1 GiB. Every node keeps them in memory. 0 selects the default. Use the same value on all nodes."},
+		Setting{Keys: "mqtt.retained_message_store.max_size_bytes", Flag: "mqtt-retained-max-size",
+			Default: "64MiB", Value: sizeOrInfinity(&limits.RetainedBytes, math.MaxInt64),
+			Meaning: "Maximum total size of the retained messages in the cluster, up to 1 GiB. " +
+				"Every node keeps them in memory. 0 selects the default. Use the same value on all nodes."},
 	)...)
 }
 
@@ -125,8 +137,10 @@ func (s *Settings) webSocket() []Setting {
 	p := &s.Node.Protocols
 	return []Setting{
 		{Keys: "websocket.allow_origins.$ websocket.allow_origins", Flag: "websocket-origins", Value: origins(&p.Origins), Read: items,
-			Meaning: "Origins of the web pages that can open a WebSocket, comma separated, such as https://app.example.org. Use http://host:* for any port, and * to allow all. " +
-				"The management port also allows its own origin and localhost. The Web STOMP and Web MQTT ports allow all origins if there is no list, as in RabbitMQ. Clients that are not browsers are not affected."},
+			Meaning: "Origins of the web pages that can open a WebSocket, comma separated, such as https://app.example.org. " +
+				"Use http://host:* for any port, and * to allow all. " +
+				"The management port also allows its own origin and localhost. " +
+				"The Web STOMP and Web MQTT ports allow all origins if there is no list, as in RabbitMQ. Clients that are not browsers are not affected."},
 		{Keys: "websocket.on_management_port", Flag: "websocket-on-management-port", Default: "true", Value: negated(&p.NoManagementWebSockets),
 			Meaning: "Serve /ws/stomp, /ws/mqtt and /ws/amqp on the management port, each while its protocol is on."},
 	}
@@ -135,10 +149,12 @@ func (s *Settings) webSocket() []Setting {
 func (s *Settings) webSTOMP() []Setting {
 	p := &s.Node.Protocols
 	return append(webListeners("STOMP", "15674", "15673", &p.WebSTOMP, &p.STOMPSettings.MaxWebConnections, " web_stomp.port"), keyed(
-		Setting{Keys: "web_stomp.ws_frame", Flag: "web-stomp-frame", Default: "text", Value: oneOf(&p.WebSTOMP.Binary, choice[bool]{"text", false}, choice[bool]{"binary", true}),
+		Setting{Keys: "web_stomp.ws_frame", Flag: "web-stomp-frame", Default: "text",
+			Value:   oneOf(&p.WebSTOMP.Binary, choice[bool]{"text", false}, choice[bool]{"binary", true}),
 			Meaning: "Type of the WebSocket messages sent to STOMP clients."},
 		Setting{Keys: "web_stomp.use_http_auth", Default: "false", Value: boolean(&p.STOMPSettings.UseHTTPAuth),
-			Meaning: "Log in STOMP clients with the HTTP Basic credentials of the WebSocket request, or as stomp.default_user if it has none, instead of with the CONNECT frame."},
+			Meaning: "Log in STOMP clients with the HTTP Basic credentials of the WebSocket request, " +
+				"or as stomp.default_user if it has none, instead of with the CONNECT frame."},
 	)...)
 }
 
@@ -156,7 +172,8 @@ func webListeners(protocol, port, tlsPort string, w *node.WebListeners, limit *i
 	}
 	return slices.Concat(keyed(
 		Setting{Keys: address("tcp") + oldKeys, Flag: flag + "-listen", Value: addresses(&w.Listen, node.Nowhere), Read: listenerAddress(port),
-			Meaning: "Addresses of the " + name + " listeners without TLS, comma separated, or none. An address turns " + name + " on (default: :" + port + " if rabbitmq_" + p + " is enabled)."},
+			Meaning: "Addresses of the " + name + " listeners without TLS, comma separated, or none. An address turns " +
+				name + " on (default: :" + port + " if rabbitmq_" + p + " is enabled)."},
 		Setting{Keys: address("ssl"), Flag: flag + "-tls-listen", Value: addresses(&w.TLSListen, ""), Read: listenerAddress(tlsPort),
 			Meaning: "Addresses of the " + name + " listeners with TLS, comma separated, such as :" + tlsPort + ". An address turns " + name + " on (default: none)."},
 		Setting{Keys: p + ".ws_path", Flag: flag + "-path", Default: "/ws", Value: text(&w.Path), Meaning: "URL path on the " + name + " listeners."},
@@ -165,13 +182,15 @@ func webListeners(protocol, port, tlsPort string, w *node.WebListeners, limit *i
 			Meaning: "Maximum number of " + name + " connections without TLS waiting to be accepted. 0 uses the kernel's maximum."},
 		Setting{Keys: p + ".ssl.backlog", Flag: flag + "-tls-backlog", Default: "0", Value: number(&w.TLSBacklog, 0),
 			Meaning: "Maximum number of " + name + " connections with TLS waiting to be accepted. 0 uses the kernel's maximum."},
-		Setting{Keys: p + ".hsts.policy", Flag: flag + "-hsts", Value: text(&w.HSTS), Meaning: "Value of the Strict-Transport-Security response header on the " + name + " listeners."},
+		Setting{Keys: p + ".hsts.policy", Flag: flag + "-hsts", Value: text(&w.HSTS),
+			Meaning: "Value of the Strict-Transport-Security response header on the " + name + " listeners."},
 	), overHTTPS(flag+"-tls", name+" TLS listener", &w.TLS, p+".ssl"), keyed(
 		maxConnections(p, protocol+" over WebSocket", limit),
 		Setting{Keys: p + ".allow_origins.$ " + p + ".allow_origins", Flag: flag + "-origins", Value: origins(&w.Origins), Read: items,
 			Meaning: "Origins of the web pages that can use " + protocol + " over WebSocket, comma separated (default: websocket.allow_origins)."},
 		Setting{Keys: p + ".ws_opts.idle_timeout", Flag: flag + "-idle-timeout", Default: "0", Value: duration(&w.IdleTimeout, time.Millisecond),
-			Meaning: "How long a WebSocket client of " + protocol + " can be silent before it is disconnected. A number without a unit is in milliseconds. 0 means no limit."},
+			Meaning: "How long a WebSocket client of " + protocol +
+				" can be silent before it is disconnected. A number without a unit is in milliseconds. 0 means no limit."},
 		Setting{Keys: p + ".ws_opts.max_frame_size", Flag: flag + "-max-frame-size", Default: "0", Value: sizeOrInfinity(&w.MaxFrameBytes, 0),
 			Meaning: "Maximum size of a WebSocket message from a client of " + protocol + ". With 0, only the limits of " + protocol + " apply."},
 	))

@@ -14,12 +14,14 @@ import (
 func (s *Settings) security() []Setting {
 	c := &s.Node
 	return []Setting{
-		{Keys: "auth_mechanisms.$ auth_mechanisms", Flag: "auth-mechanisms", Default: "PLAIN,AMQPLAIN", Value: parsed(&c.Auth.Mechanisms, "list", mechanisms), Read: items,
+		{Keys: "auth_mechanisms.$ auth_mechanisms", Flag: "auth-mechanisms", Default: "PLAIN,AMQPLAIN",
+			Value: parsed(&c.Auth.Mechanisms, "list", mechanisms), Read: items,
 			Meaning: "SASL mechanisms offered to clients, comma separated: PLAIN, AMQPLAIN, EXTERNAL or ANONYMOUS."},
 		{Keys: "loopback_users.$ loopback_users", Flag: "loopback-users", Default: "guest", Value: wordsOrNone(&c.LoopbackUsers), Read: switched,
 			Meaning: "Users that can connect only from localhost, comma separated. Use none to let every user connect remotely."},
 		{Keys: "anonymous_login_user", Flag: "anonymous-login-user", Default: "none", Value: parsed(&c.Auth.AnonymousUser, "text", orNone),
-			Meaning: "User that clients are logged in as when they use the ANONYMOUS mechanism. Use none to refuse anonymous logins. If you set it, it also applies to MQTT clients without credentials."},
+			Meaning: "User that clients are logged in as when they use the ANONYMOUS mechanism. Use none to refuse anonymous logins. " +
+				"If you set it, it also applies to MQTT clients without credentials."},
 		{Keys: "ssl_cert_login_from", Flag: "ssl-cert-login-from", Default: "distinguished_name", Value: certField(&c.Auth.CertLogin.From),
 			Meaning: "Field of the client certificate that provides the username for the EXTERNAL mechanism."},
 		{Keys: "ssl_cert_login_san_type", Flag: "ssl-cert-login-san-type", Default: "dns", Value: sanType(&c.Auth.CertLogin.SANType),
@@ -27,7 +29,8 @@ func (s *Settings) security() []Setting {
 		{Keys: "ssl_cert_login_san_index", Flag: "ssl-cert-login-san-index", Default: "0", Value: number(&c.Auth.CertLogin.SANIndex, 0),
 			Meaning: "Which subject alternative name provides the username if the certificate has several of the selected type. The first is 0."},
 		{Keys: "credential_validator.validation_backend", Flag: "password-rule", Default: "accept_everything", Value: validator(&c.Auth.Passwords.By),
-			Meaning: "Rule for new passwords: accept_everything, min_password_length (see credential_validator.min_length) or password_regexp (see credential_validator.regexp)."},
+			Meaning: "Rule for new passwords: " +
+				"accept_everything, min_password_length (see credential_validator.min_length) or password_regexp (see credential_validator.regexp)."},
 		{Keys: "credential_validator.min_length", Flag: "password-min-length", Default: "5", Value: number(&c.Auth.Passwords.MinLength, math.MaxInt32),
 			Meaning: "Minimum length of a new password in bytes, for the min_password_length rule."},
 		{Keys: "credential_validator.regexp", Flag: "password-regexp", Value: text(&s.passwordRegexp),
@@ -39,13 +42,16 @@ func (s *Settings) security() []Setting {
 		{Flag: "track-auth-attempt-source", Default: "false", Value: boolean(&c.Auth.TrackSources),
 			Meaning: "Also count login attempts by client address and user. The counts are at /api/auth/attempts/<node>/source."},
 		{Flag: "handshakes-max", Default: "1000", Value: number(&c.Auth.MaxHandshakes, math.MaxInt32),
-			Meaning: "Maximum number of connections that can be logging in at the same time. Additional connections wait. While they wait, the node closes connections that are slow to log in."},
+			Meaning: "Maximum number of connections that can be logging in at the same time. Additional connections wait. " +
+				"While they wait, the node closes connections that are slow to log in."},
 		{Flag: "handshakes-max-per-address", Value: orAny(&c.Auth.MaxHandshakesPerAddress),
 			Meaning: "Maximum number of connections from one IP address that can be logging in or waiting to log in. Additional connections are refused. " +
 				"With the PROXY protocol, the limit applies to the original client address. 0 means no limit. " +
-				"The default is handshakes_max plus 12.5%. This lets clients behind one load balancer reconnect together, and keeps a single address from locking out other clients."},
+				"The default is handshakes_max plus 12.5%. " +
+				"This lets clients behind one load balancer reconnect together, and keeps a single address from locking out other clients."},
 		{Keys: "proxy_protocol", Flag: "proxy-protocol", Default: "false", Value: oneOf(&c.Auth.Proxy.On, choice[bool]{"false", false}, choice[bool]{"true", true}),
-			Meaning: "Require a PROXY protocol header (version 1 or 2) on AMQP connections, so that the node sees the original client address. Connections without the header are refused."},
+			Meaning: "Require a PROXY protocol header (version 1 or 2) on AMQP connections, so that the node sees the original client address. " +
+				"Connections without the header are refused."},
 		{Flag: "proxy-sources", Value: parsed(&c.Auth.Proxy.Sources, "list", prefixes),
 			Meaning: "Addresses or networks of the proxies that send a PROXY protocol header, such as 10.0.0.0/8,192.0.2.1. " +
 				"Connections from other addresses are treated as direct clients (default: every address is a proxy)."},

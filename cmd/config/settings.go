@@ -123,7 +123,8 @@ func (s *Settings) parts() []part {
 
 // Descriptions of the two flags that control how configuration files are read.
 const (
-	configMeaning  = "Configuration files or directories, comma separated. Use none to read no file (default: /etc/warren, or /etc/rabbitmq if /etc/warren has no configuration)."
+	configMeaning = "Configuration files or directories, comma separated. Use none to read no file (default: " +
+		"/etc/warren, or /etc/rabbitmq if /etc/warren has no configuration)."
 	lenientMeaning = "Treat unknown keys in configuration files as warnings instead of errors."
 )
 
@@ -193,13 +194,18 @@ func (s *Settings) cluster() []Setting {
 	return []Setting{
 		{Keys: "cluster_name", Flag: "cluster-name", Default: "warren", Value: text(&c.ClusterName), Meaning: "Cluster name reported to clients."},
 		{Flag: "gossip", Value: text(&c.Gossip),
-			Meaning: "Listen address for gossip, which nodes use to discover each other and detect failures (default: 127.0.0.1:7946, or :7946 if a cluster secret is set)."},
-		{Flag: "peer", Value: text(&c.Peer), Meaning: "Listen address for replication and other requests between nodes (default: 127.0.0.1:7947, or :7947 if a cluster secret is set)."},
+			Meaning: "Listen address for gossip, which nodes use to discover each other and detect failures (default: " +
+				"127.0.0.1:7946, or :7946 if a cluster secret is set)."},
+		{Flag: "peer", Value: text(&c.Peer),
+			Meaning: "Listen address for replication and other requests between nodes (default: 127.0.0.1:7947, or :7947 if a cluster secret is set)."},
 		{Flag: "advertise", Value: text(&c.Advertise), Meaning: "Host name or IP address that other nodes use to reach this node (default: detected automatically)."},
-		{Keys: "seeds cluster_formation.classic_config.nodes.$ cluster_formation.dns.hostname cluster_formation.k8s.service_name", Flag: "seeds", Value: words(&c.Seeds), Read: seeds,
+		{Keys: "seeds cluster_formation.classic_config.nodes.$ cluster_formation.dns.hostname cluster_formation.k8s.service_name",
+			Flag: "seeds", Value: words(&c.Seeds), Read: seeds,
 			Meaning: "Gossip addresses of other nodes, comma separated. Each entry is host:port, a DNS name, or file:/path for a file that lists addresses."},
-		{Keys: "expect cluster_formation.target_cluster_size_hint cluster_formation.classic_config.nodes.$", Flag: "expect", Default: "1", Value: number(&c.Expect, 0), Read: expect,
-			Meaning: "Number of nodes to wait for before forming a new cluster. With 0, the node never forms a cluster and waits to join an existing one. Setting seeds changes the default to 0."},
+		{Keys: "expect cluster_formation.target_cluster_size_hint cluster_formation.classic_config.nodes.$",
+			Flag: "expect", Default: "1", Value: number(&c.Expect, 0), Read: expect,
+			Meaning: "Number of nodes to wait for before forming a new cluster. " +
+				"With 0, the node never forms a cluster and waits to join an existing one. Setting seeds changes the default to 0."},
 		{Flag: "secret", Secret: true, Value: text(&c.Secret),
 			Meaning: "Shared secret of the cluster, at least 16 bytes long. Without a secret, nodes communicate only over the loopback interface."},
 		{Flag: "cluster-cert", Value: text(&c.PeerFiles.Cert),
@@ -209,11 +215,13 @@ func (s *Settings) cluster() []Setting {
 		{Flag: "cluster-ca", Value: text(&c.PeerFiles.CA), Meaning: "PEM file with the CA certificate that signed the cluster certificates of all nodes."},
 		{Flag: "zone", Value: text(&c.Zone), Meaning: "Availability zone of this node. Replicas are spread across zones."},
 		{Flag: "groups-per-node", Default: "4", Value: number(&c.GroupsPerNode, 0),
-			Meaning: "Number of queue groups that each node adds to the cluster. A queue group is a Raft group that replicates many queues. Use the same value on all nodes."},
+			Meaning: "Number of queue groups that each node adds to the cluster. " +
+				"A queue group is a Raft group that replicates many queues. Use the same value on all nodes."},
 		{Keys: "quorum_queue.initial_cluster_size", Flag: "replicas", Default: "3", Value: number(&c.Replicas, 0),
 			Meaning: "Number of replicas of each queue, unless the queue requests a different number. Use the same value on all nodes."},
 		{Flag: "replicate-transient", Default: "false", Value: boolean(&c.ReplicateTransient),
-			Meaning: "Also replicate non-durable queues, except exclusive ones. These queues then survive node failures and cluster restarts. Use the same value on all nodes."},
+			Meaning: "Also replicate non-durable queues, except exclusive ones. " +
+				"These queues then survive node failures and cluster restarts. Use the same value on all nodes."},
 		{Flag: "rebuild-after", Default: "10m", Value: orNever(&c.RebuildAfter, time.Second),
 			Meaning: "How long a node can be down before its replicas are re-created on other nodes. 0 means never."},
 		{Flag: "forget-after", Default: "0", Value: duration(&c.ForgetAfter, time.Second),
@@ -223,7 +231,8 @@ func (s *Settings) cluster() []Setting {
 		{Keys: "queue_leader_locator queue_master_locator", Flag: "queue-leader-locator", Default: "client-local", Value: oneOf(&c.LeaderLocator,
 			choice[string]{"client-local", "client-local"}, choice[string]{"balanced", "balanced"}, choice[string]{"random", "balanced"},
 			choice[string]{"least-leaders", "balanced"}, choice[string]{"min-masters", "balanced"}),
-			Meaning: "Where the leader of a new queue is placed, unless an argument or policy overrides it. client-local uses the node that the declaring client is connected to. balanced spreads leaders across all nodes."},
+			Meaning: "Where the leader of a new queue is placed, unless an argument or policy overrides it. " +
+				"client-local uses the node that the declaring client is connected to. balanced spreads leaders across all nodes."},
 		{Keys: "vhost_max", Flag: "vhost-max", Default: "0", Value: number(&c.ClusterLimits.VHosts, 0),
 			Meaning: "Maximum number of virtual hosts in the cluster. 0 means no limit. Use the same value on all nodes."},
 		{Keys: "cluster_queue_limit", Flag: "cluster-queue-limit", Default: "0", Value: number(&c.ClusterLimits.Queues, 0),
@@ -234,7 +243,8 @@ func (s *Settings) cluster() []Setting {
 			Meaning: "Default of src-predeclared and dest-predeclared: shovels wait for missing queues instead of declaring them. Use the same value on all nodes."},
 		{Flag: "delivery-count-semantics", Default: "4.3", Value: oneOf(&c.CountReturns, choice[bool]{"4.3", false}, choice[bool]{"4.2", true}),
 			Meaning: "Which requeues count toward the delivery limit of a quorum queue. With 4.3, basic.reject and closed channels count. " +
-				"With 4.2, every requeue by a client counts, including basic.nack, as in RabbitMQ 3.x to 4.2. The policy key delivery-count-semantics overrides this setting. " +
+				"With 4.2, every requeue by a client counts, including basic.nack, as in RabbitMQ 3.x to 4.2. " +
+				"The policy key delivery-count-semantics overrides this setting. " +
 				"Use the same value on all nodes."},
 	}
 }
@@ -244,7 +254,8 @@ func (s *Settings) clients() []Setting {
 	c := &s.Node
 	return []Setting{
 		{Keys: "max_message_size", Flag: "max-message-size", Default: "16MiB", Value: size(&c.MaxMessageBytes),
-			Meaning: "Maximum size of a message body, up to 512 MiB. If you set more than 32 MiB, the minimum free disk space (see disk_free_limit) increases by the size that you set."},
+			Meaning: "Maximum size of a message body, up to 512 MiB. " +
+				"If you set more than 32 MiB, the minimum free disk space (see disk_free_limit) increases by the size that you set."},
 		{Keys: "max_channels_per_connection channel_max", Flag: "channel-max", Default: "2047", Value: channels(&c.ChannelMax),
 			Meaning: "Maximum number of channels per connection. 0 means 65535."},
 		{Keys: "session_max_per_connection", Default: "64", Value: number(&c.MaxSessions, math.MaxUint16),
@@ -281,7 +292,8 @@ func (s *Settings) clients() []Setting {
 			Meaning: "What happens when a client redeclares a queue with different arguments: refuse the declaration, or update the queue. " +
 				"An update keeps omitted arguments and removes arguments whose value is void. " +
 				"A change of queue type, priorities, single active consumer or replica count is always refused."},
-		{Flag: "default-prefetch", Default: "0", Value: number(&c.Prefetch, 0), Meaning: "Prefetch count for channels whose client does not set one. 0 means no limit."},
+		{Flag: "default-prefetch", Default: "0", Value: number(&c.Prefetch, 0),
+			Meaning: "Prefetch count for channels whose client does not set one. 0 means no limit."},
 	}
 }
 
@@ -289,17 +301,21 @@ func (s *Settings) clients() []Setting {
 func (s *Settings) resources() []Setting {
 	c := &s.Node
 	return []Setting{
-		{Keys: "vm_memory_high_watermark.absolute vm_memory_high_watermark.relative", Flag: "memory-watermark", Default: "0.6", Value: limit(&c.Watermark, alarm.ParseWatermark),
+		{Keys: "vm_memory_high_watermark.absolute vm_memory_high_watermark.relative", Flag: "memory-watermark",
+			Default: "0.6", Value: limit(&c.Watermark, alarm.ParseWatermark),
 			Meaning: "Memory use at which the memory alarm blocks publishers. Give a fraction of the node's available memory, or a size such as 2GB."},
 		{Keys: "total_memory_available_override_value", Flag: "memory", Default: "0", Value: size(&c.MemoryTotal),
 			Meaning: "Memory available to the node. 0 uses the machine's memory or the cgroup limit, whichever is lower."},
-		{Keys: "disk_free_limit.absolute disk_free_limit.relative", Flag: "disk-free-limit", Default: "50MB", Read: diskFree, Value: limit(&c.DiskFreeLimit, alarm.ParseDiskFreeLimit),
-			Meaning: "Free disk space below which the disk alarm blocks publishers. Give a size, or a multiple of the node's memory such as 1.0. The effective limit is at least 192 MiB. " +
+		{Keys: "disk_free_limit.absolute disk_free_limit.relative", Flag: "disk-free-limit", Default: "50MB",
+			Read: diskFree, Value: limit(&c.DiskFreeLimit, alarm.ParseDiskFreeLimit),
+			Meaning: "Free disk space below which the disk alarm blocks publishers. " +
+				"Give a size, or a multiple of the node's memory such as 1.0. The effective limit is at least 192 MiB. " +
 				"0 disables the limit."},
 		{Flag: "transient-bytes", Default: "0", Value: size(&c.TransientBytes),
 			Meaning: "Memory limit for messages in non-durable and exclusive queues. When half of it is used, the oldest messages are moved to disk. " +
 				"0 uses 1/8 of the node's memory, up to 64 MiB."},
-		{Flag: "log-cache", Default: "48MiB", Value: size(&c.CacheBytes), Meaning: "Size of the memory cache for recently written messages and for messages read ahead from disk."},
+		{Flag: "log-cache", Default: "48MiB", Value: size(&c.CacheBytes),
+			Meaning: "Size of the memory cache for recently written messages and for messages read ahead from disk."},
 		{Flag: "unconfirmed-bytes", Default: "16MiB", Value: size(&c.UnconfirmedBytes),
 			Meaning: "Maximum size of the published messages in flight from this node to the leader of one queue group. Publishers wait when the limit is reached."},
 		{Flag: "partial-message-buffer", OldFlag: "unfinished-bytes", Default: "0", Value: size(&c.UnfinishedBytes),
@@ -307,13 +323,16 @@ func (s *Settings) resources() []Setting {
 				"0 uses 1/32 of the node's memory, up to 256 MiB, but at least 4 times max_message_size."},
 		{Flag: "partial-message-buffer-total", OldFlag: "unfinished-total", Default: "0", Value: size(&c.UnfinishedTotal),
 			Meaning: "Memory limit across all connections for partially received messages and uncommitted transactions. " +
-				"When the limit is exceeded, the node closes connections that use more than an equal share of this memory and keep sending. 0 uses 1/4 of the node's memory."},
+				"When the limit is exceeded, the node closes connections that use more than an equal share of this memory and keep sending. " +
+				"0 uses 1/4 of the node's memory."},
 		{Flag: "delivery-window", Default: "1MiB", Value: size(&c.DeliveryWindow),
 			Meaning: "Maximum size of the messages in flight to one consumer. A message is in flight until it is written to the socket."},
 		{Flag: "delivery-budget", Default: "16MiB", Value: size(&c.DeliveryBudget),
-			Meaning: "Maximum size of the messages in flight to all consumers on one connection. When the limit is reached, additional consumers on the connection can have only a small amount of data in flight."},
+			Meaning: "Maximum size of the messages in flight to all consumers on one connection. " +
+				"When the limit is reached, additional consumers on the connection can have only a small amount of data in flight."},
 		{Flag: "publish-timeout", Default: "30s", Value: orNever(&c.PublishTimeout, time.Second),
-			Meaning: "How long a published message waits for its queue to have a leader. After that, a publisher that uses confirms receives basic.nack. 0 waits indefinitely, as RabbitMQ does."},
+			Meaning: "How long a published message waits for its queue to have a leader. " +
+				"After that, a publisher that uses confirms receives basic.nack. 0 waits indefinitely, as RabbitMQ does."},
 		{Flag: "stall-timeout", Default: "60s", Value: duration(&c.StallTimeout, time.Second),
 			Meaning: "How long the disk can stall before the node exits. If a stall lasts longer than 1 second, the node transfers leadership to other nodes."},
 		{Flag: "snapshot-rate", Default: "128MiB", Value: size(&c.SnapshotRate),

@@ -16,7 +16,8 @@ func (s *Settings) signIn() []Setting {
 	return slices.Concat([]Setting{
 		{Keys: "management.oauth_enabled", Flag: "management-oauth", Default: "false", Value: boolean(&s.signsIn),
 			Meaning: "Let users log in to the management UI through the identity provider. This requires the oauth2 backend in auth_backends."},
-		{Keys: "management.oauth_disable_basic_auth", Flag: "management-oauth-only", Default: "true", Value: oneOf(&s.Node.Management.Passwords, choice[bool]{"true", false}, choice[bool]{"false", true}),
+		{Keys: "management.oauth_disable_basic_auth", Flag: "management-oauth-only", Default: "true",
+			Value:   oneOf(&s.Node.Management.Passwords, choice[bool]{"true", false}, choice[bool]{"false", true}),
 			Meaning: "Hide the password form of the management UI when OAuth 2 login is enabled. The HTTP API still accepts passwords."},
 		{Flag: "management-url", Value: parsed(&s.Node.Management.URL, "address", webAddress),
 			Meaning: "Public URL of the management UI, such as https://rabbit.example.com/. The identity provider redirects users to it after login. " +
@@ -24,7 +25,8 @@ func (s *Settings) signIn() []Setting {
 	}, login, []Setting{
 		{Keys: keysIn(loginServers, append(onlyOfLogin(new(loginOption)), login...)), Secret: true, Read: lines, Value: parsed(&s.logins, "lines", listed),
 			Meaning: "Login settings for each resource server in auth_oauth2.resource_servers. " +
-				"Users choose a resource server on the login page. label is its display name, and disabled hides it. Omitted keys inherit the corresponding management.oauth_* setting."},
+				"Users choose a resource server on the login page. label is its display name, and disabled hides it. " +
+				"Omitted keys inherit the corresponding management.oauth_* setting."},
 	})
 }
 
@@ -55,7 +57,8 @@ type loginOption struct {
 
 // onlyOfLogin returns the settings of a sign-in option that have no global form.
 func onlyOfLogin(p *loginOption) []Setting {
-	return []Setting{{Keys: "management.id", Value: text(&p.Server)}, {Keys: "management.label", Value: text(&p.Label)}, {Keys: "management.disabled", Value: boolean(&p.disabled)}}
+	return []Setting{{Keys: "management.id", Value: text(&p.Server)}, {Keys: "management.label", Value: text(&p.Label)},
+		{Keys: "management.disabled", Value: boolean(&p.disabled)}}
 }
 
 func webAddress(s string) (string, error) {
@@ -100,7 +103,8 @@ func (s *Settings) completeSignIn() error {
 		}
 	}
 	if len(s.Node.Management.SignIn) == 0 {
-		s.warn("management.oauth_enabled has no effect without these settings: auth_oauth2.resource_server_id, management.oauth_client_id, and either auth_oauth2.issuer or management.oauth_provider_url")
+		s.warn("management.oauth_enabled has no effect without these settings: " +
+			"auth_oauth2.resource_server_id, management.oauth_client_id, and either auth_oauth2.issuer or management.oauth_provider_url")
 	}
 	return errors.Join(errs...)
 }

@@ -88,7 +88,8 @@ func usualFiles(from conf.Sources) ([]string, error) {
 
 // unread lists the RabbitMQ configuration files that Warren does not read, each with its replacement.
 var unread = []struct{ name, instead string }{
-	{"advanced.config", "move its settings to a file in the rabbitmq.conf format, and replace its static shovels with dynamic ones (warrenctl set_parameter shovel)"},
+	{"advanced.config", "move its settings to a file in the rabbitmq.conf format, " +
+		"and replace its static shovels with dynamic ones (warrenctl set_parameter shovel)"},
 	{"rabbitmq.config", "move its settings to a file in the rabbitmq.conf format"},
 	{"rabbitmq-env.conf", "set its variables in the environment instead, with the prefix RABBITMQ_"},
 }
@@ -101,7 +102,8 @@ func (s *Settings) warnOfVolume(from conf.Sources) {
 		return
 	}
 	if strings.Contains(string(mounts), " "+usual+" ") && !strings.HasPrefix(filepath.Clean(s.Node.DataDir)+"/", usual+"/") {
-		s.warn("the volume at %s is not used, because the data directory is %s; mount a volume there, or the data will be lost when the container is removed", usual, s.Node.DataDir)
+		s.warn("the volume at %s is not used, because the data directory is %s; "+
+			"mount a volume there, or the data will be lost when the container is removed", usual, s.Node.DataDir)
 	}
 }
 

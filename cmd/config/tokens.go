@@ -22,10 +22,13 @@ func (s *Settings) tokens() []Setting {
 		provider, server,
 		[]Setting{
 			{Keys: keysIn(tokenServers, append(onlyOfServer(&s.server), server...)), Read: lines, Value: parsed(&s.servers, "lines", listed),
-				Meaning: "Additional resource servers, each with its own settings. A token's audience selects the resource server. Omitted keys inherit the corresponding auth_oauth2.* setting."},
-			{Keys: keysIn(tokenProviders, provider), Read: lines, Value: parsed(&s.providers, "lines", listed), Meaning: "Additional identity providers, each under a name that you choose."},
+				Meaning: "Additional resource servers, each with its own settings. A token's audience selects the resource server. " +
+					"Omitted keys inherit the corresponding auth_oauth2.* setting."},
+			{Keys: keysIn(tokenProviders, provider), Read: lines, Value: parsed(&s.providers, "lines", listed),
+				Meaning: "Additional identity providers, each under a name that you choose."},
 			{Keys: "auth_oauth2.default_oauth_provider", Value: text(&s.server.Provider),
-				Meaning: "Name of the identity provider in auth_oauth2.oauth_providers that signs tokens, unless a resource server sets its own (default: the provider configured by the top-level auth_oauth2 keys)."},
+				Meaning: "Name of the identity provider in auth_oauth2.oauth_providers that signs tokens, unless a resource server sets its own (default: " +
+					"the provider configured by the top-level auth_oauth2 keys)."},
 		})
 }
 
@@ -36,19 +39,24 @@ func tokenServer(o *oauth2.Server) []Setting {
 			Meaning: "Prefix of the scopes that apply to the broker. Use '' for no prefix (default: the resource server ID followed by a dot)."},
 		{Keys: "auth_oauth2.additional_scopes_key", Flag: "oauth2-additional-scopes-key", Value: text(&o.ScopesClaim),
 			Meaning: "Additional token claims that contain scopes, separated by spaces. Use dots to refer to a nested claim."},
-		{Keys: "auth_oauth2.scope_pattern_syntax", Flag: "oauth2-scope-syntax", Default: "wildcard", Value: oneOf(&o.Expressions, choice[bool]{"wildcard", false}, choice[bool]{"regex", true}),
+		{Keys: "auth_oauth2.scope_pattern_syntax", Flag: "oauth2-scope-syntax", Default: "wildcard",
+			Value:   oneOf(&o.Expressions, choice[bool]{"wildcard", false}, choice[bool]{"regex", true}),
 			Meaning: "Syntax of the name patterns in scopes: wildcard (* matches any text) or regex (a regular expression that must match the whole name)."},
 		{Keys: "auth_oauth2.resource_server_type", Flag: "oauth2-resource-server-type", Value: text(&o.Type),
 			Meaning: "Type of the rich authorization requests (RFC 9396) in a token that apply to the broker."},
 		{Keys: "auth_oauth2.preferred_username_claims.$", Flag: "oauth2-username-claims", Read: items, Value: words(&o.UsernameClaims),
 			Meaning: "Token claims that provide the username, comma separated. They are tried in order, before sub and client_id."},
-		{Keys: "auth_oauth2.verify_aud", Flag: "oauth2-verify-aud", Default: "true", Value: oneOf(&o.AnyAudience, choice[bool]{"true", false}, choice[bool]{"false", true}),
+		{Keys: "auth_oauth2.verify_aud", Flag: "oauth2-verify-aud", Default: "true",
+			Value:   oneOf(&o.AnyAudience, choice[bool]{"true", false}, choice[bool]{"false", true}),
 			Meaning: "Require the token's audience (aud) to include the resource server ID."},
 		{Keys: "auth_oauth2.verify_issuer", Flag: "oauth2-verify-issuer", Default: "false", Value: boolean(&o.VerifyIssuer),
-			Meaning: "Refuse a token whose iss claim differs from the configured issuer of its identity provider. When false, the token is accepted and a warning is logged."},
-		{Keys: "auth_oauth2.require_exp", Flag: "oauth2-require-exp", Default: "true", Value: oneOf(&o.Endless, choice[bool]{"true", false}, choice[bool]{"false", true}),
+			Meaning: "Refuse a token whose iss claim differs from the configured issuer of its identity provider. " +
+				"When false, the token is accepted and a warning is logged."},
+		{Keys: "auth_oauth2.require_exp", Flag: "oauth2-require-exp", Default: "true",
+			Value:   oneOf(&o.Endless, choice[bool]{"true", false}, choice[bool]{"false", true}),
 			Meaning: "Require tokens to have an expiration time (exp). When false, a token without one stays valid until its connection closes."},
-		{Keys: "auth_oauth2.scope_aliases.$ auth_oauth2.scope_aliases.$.alias auth_oauth2.scope_aliases.$.scope", Flag: "oauth2-scope-aliases", Value: parsed(&o.Aliases, "object", aliases), Read: aliased,
+		{Keys: "auth_oauth2.scope_aliases.$ auth_oauth2.scope_aliases.$.alias auth_oauth2.scope_aliases.$.scope",
+			Flag: "oauth2-scope-aliases", Value: parsed(&o.Aliases, "object", aliases), Read: aliased,
 			Meaning: "Scope aliases. Each alias expands to a list of scopes separated by spaces."},
 	}
 }
@@ -76,7 +84,8 @@ func (p *tokenProvider) rows() []Setting {
 		{Keys: "auth_oauth2.jwks_uri auth_oauth2.jwks_url", Flag: "oauth2-jwks-uri", Value: text(&p.KeysURL),
 			Meaning: "URL of the identity provider's signing keys (default: taken from the discovery document)."},
 		{Keys: "auth_oauth2.signing_keys.$", Flag: "oauth2-signing-keys", Value: parsed(&p.signingKeys, "object", object), Read: namedTexts,
-			Meaning: "Files with token signing keys, by key ID. A file holds a PEM public key, a PEM certificate or a JSON key. A JSON key can be a shared secret (HS256)."},
+			Meaning: "Files with token signing keys, by key ID. A file holds a PEM public key, a PEM certificate or a JSON key. " +
+				"A JSON key can be a shared secret (HS256)."},
 		{Keys: "auth_oauth2.default_key", Flag: "oauth2-default-key", Value: text(&p.DefaultKey), Meaning: "ID of the signing key for tokens that have no key ID."},
 		{Keys: "auth_oauth2.algorithms.$", Flag: "oauth2-algorithms", Read: items, Value: parsed(&p.Algorithms, "list", someOrNil),
 			Meaning: "Accepted token signature algorithms, such as RS256 (default: every algorithm that fits the signing key)."},

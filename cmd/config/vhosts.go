@@ -18,7 +18,8 @@ import (
 func (s *Settings) vhosts() []Setting {
 	v := &s.Node.NewVHosts
 	return []Setting{
-		{Keys: "default_limits.vhosts.$.pattern default_limits.vhosts.$.max_connections default_limits.vhosts.$.max_queues", Read: lines, Value: keyGroups(&v.Limits, limitsOf),
+		{Keys: "default_limits.vhosts.$.pattern default_limits.vhosts.$.max_connections default_limits.vhosts.$.max_queues",
+			Read: lines, Value: keyGroups(&v.Limits, limitsOf),
 			Meaning: "Limits for new virtual hosts whose names match the pattern. The first matching entry applies."},
 		{Keys: "default_policies.operator.$.vhost_pattern default_policies.operator.$.queue_pattern default_policies.operator.$.apply_to " +
 			"default_policies.operator.$.expires default_policies.operator.$.message_ttl default_policies.operator.$.max_length " +
@@ -112,7 +113,8 @@ func policyOf(t keyGroup) (p node.VHostPolicy, err error) {
 	if p.VHosts, err = t.pattern("vhost_pattern"); err != nil {
 		return p, err
 	}
-	p.Policy = policy.Policy{Name: t.name, Pattern: t.or("queue_pattern", ".*"), ApplyTo: policy.ApplyTo(t.or("apply_to", "all")), Definition: make(map[string]any)}
+	p.Policy = policy.Policy{Name: t.name, Pattern: t.or("queue_pattern", ".*"),
+		ApplyTo: policy.ApplyTo(t.or("apply_to", "all")), Definition: make(map[string]any)}
 	for word, unit := range map[string]func(string) (int64, error){
 		"expires": milliseconds, "message_ttl": milliseconds, "max_length": wholeNumber, "max_length_bytes": bytes, "delivery_limit": wholeNumber,
 	} {

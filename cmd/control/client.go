@@ -181,7 +181,8 @@ func (c *Client) Exchange(ctx context.Context, method, path string, header http.
 
 func (c *Client) exchange(ctx context.Context, method, path string, body io.Reader, header http.Header) ([]byte, int, error) {
 	if !c.IsLocal() && !strings.HasPrefix(path, "/api/") {
-		return nil, 0, &Refusal{Code: http.StatusNotFound, Reason: "this command works only over the node's control socket; run it on the node's machine, without --url"}
+		return nil, 0, &Refusal{Code: http.StatusNotFound,
+			Reason: "this command works only over the node's control socket; run it on the node's machine, without --url"}
 	}
 	if c.Dry != nil && method != http.MethodGet {
 		c.Dry(method, path)

@@ -20,7 +20,8 @@ func awaitCommands() []*command {
 			run: func(c *call, _ []string) error { return c.succeeded(c.until(c.isReady)) },
 		},
 		{
-			use: "await_online_nodes <count>", minArgs: 1, maxArgs: 1, section: clustering, tools: inCtl, defaultTimeout: 300, short: "Waits until at least <count> cluster nodes are running",
+			use: "await_online_nodes <count>", minArgs: 1, maxArgs: 1, section: clustering, tools: inCtl,
+			defaultTimeout: 300, short: "Waits until at least <count> cluster nodes are running",
 			run: func(c *call, args []string) error {
 				count, err := strconv.Atoi(args[0])
 				if err != nil || count < 1 {

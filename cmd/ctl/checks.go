@@ -39,7 +39,8 @@ func checkCommands() []*command {
 			},
 		},
 		{
-			use: "check_ready", section: healthChecks, tools: inDiagnostics, short: "Checks that the node is serving clients and its replicas have caught up (same as /healthz/ready)",
+			use: "check_ready", section: healthChecks, tools: inDiagnostics,
+			short: "Checks that the node is serving clients and its replicas have caught up (same as /healthz/ready)",
 			run: func(c *call, _ []string) error {
 				_, err := c.node.Read(c.ctx, "/ready")
 				if r, refused := errors.AsType[*control.Refusal](err); refused && r.Code == http.StatusServiceUnavailable {
@@ -100,7 +101,8 @@ func checkCommands() []*command {
 		{
 			use: "node_health_check", section: healthChecks, tools: inBoth, short: "Does nothing (deprecated, as in RabbitMQ); use check_running and check_alarms",
 			run: func(c *call, _ []string) error {
-				c.banner("This command is DEPRECATED and is a no-op. It will be removed in a future version. \nUse check_running, check_alarms and check_port_connectivity instead.")
+				c.banner("This command is DEPRECATED and is a no-op. It will be removed in a future version. " +
+					"\nUse check_running, check_alarms and check_port_connectivity instead.")
 				return c.succeeded(nil)
 			},
 		},

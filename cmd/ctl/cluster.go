@@ -87,7 +87,8 @@ func (s *clusterStatus) text() string {
 		maintained = append(maintained, fmt.Sprintf("Node: %s, status: %s", n.Name, n.maintenance()))
 	}
 	for _, l := range s.overview.Listeners {
-		listeners = append(listeners, fmt.Sprintf("Node: %s, interface: %s, port: %d, protocol: %s, purpose: %s", l.Node, l.interfaceAddress(), l.Port, l.Protocol, l.purpose()))
+		listeners = append(listeners, fmt.Sprintf("Node: %s, interface: %s, port: %d, protocol: %s, purpose: %s",
+			l.Node, l.interfaceAddress(), l.Port, l.Protocol, l.purpose()))
 	}
 	for _, f := range s.flags {
 		flags = append(flags, fmt.Sprintf("Flag: %v, state: %v", f["name"], f["state"]))
@@ -98,7 +99,8 @@ func (s *clusterStatus) text() string {
 		head  string
 		lines []string
 	}{
-		{"Basics", basics}, {"Cluster Tags", tags}, {"Disk Nodes", all}, {"Running Nodes", running}, {"Versions", versions}, {"CPU Cores", cores}, {"Maintenance status", maintained},
+		{"Basics", basics}, {"Cluster Tags", tags}, {"Disk Nodes", all}, {"Running Nodes", running},
+		{"Versions", versions}, {"CPU Cores", cores}, {"Maintenance status", maintained},
 		{"Alarms", texts(alarms(s.nodes))}, {"Network Partitions", nil}, {"Listeners", listeners}, {"Feature flags", flags},
 	} {
 		fmt.Fprintf(&b, "%s\n\n%s\n\n", section.head, orNone(section.lines))
@@ -125,7 +127,8 @@ func writeReplication(b *strings.Builder, s *control.Status, health string) {
 		return cmp.Or(id, "(none)")
 	}
 	w := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(w, "Replication\n\nCluster ID: %s\nCluster level: %d\nMeta group leader: %s\n\n%sNODE\tAMQP\tALIVE\tLEVEL\tZONE\tID\n", s.ClusterID, s.Level, name(s.Meta.Leader), health)
+	fmt.Fprintf(w, "Replication\n\nCluster ID: %s\nCluster level: %d\nMeta group leader: %s\n\n%sNODE\tAMQP\tALIVE\tLEVEL\tZONE\tID\n",
+		s.ClusterID, s.Level, name(s.Meta.Leader), health)
 	for _, n := range s.Nodes {
 		fmt.Fprintf(w, "%s\t%s\t%v\t%d\t%s\t%s\n", n.Name, n.AMQP, n.Alive, n.Level, n.Zone, n.ID)
 	}
@@ -164,8 +167,10 @@ func (s *clusterStatus) document() any {
 		Clocks       nodeClocks                  `json:"clocks,omitempty"`
 		KnownLevel   uint64                      `json:"known_level,omitempty"` // the standard name of Status.Known
 	}{
-		Status: s.control, ClusterName: s.ClusterName, ClusterTags: s.ClusterTags, DiskNodes: []string{}, RAMNodes: []string{}, RunningNodes: []string{}, Alarms: alarms(s.nodes),
-		Versions: map[string]map[string]any{}, Cores: map[string]int{}, Partitions: map[string]any{}, Listeners: map[string][]map[string]any{}, Maintenance: map[string]string{},
+		Status: s.control, ClusterName: s.ClusterName, ClusterTags: s.ClusterTags, DiskNodes: []string{},
+		RAMNodes: []string{}, RunningNodes: []string{}, Alarms: alarms(s.nodes),
+		Versions: map[string]map[string]any{}, Cores: map[string]int{}, Partitions: map[string]any{},
+		Listeners: map[string][]map[string]any{}, Maintenance: map[string]string{},
 		Flags: append([]row{}, s.flags...), Tolerance: s.tolerance, Clocks: s.clocks,
 	}
 	if s.control != nil {

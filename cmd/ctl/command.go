@@ -80,8 +80,10 @@ func (t *Tool) commands() []*command {
 func allCommands() []*command {
 	return slices.Concat(
 		helpCommands(), userCommands(), permissionCommands(), vhostCommands(), traceCommands(), policyCommands(), limitCommands(), parameterCommands(),
-		queueCommands(), connectionCommands(), listingCommands(), liveCommands(), nodeCommands(), memberCommands(), joiningCommands(), lifecycleCommands(), awaitCommands(),
-		definitionCommands(), settingCommands(), diagnosticCommands(), logCommands(), attemptCommands(), deprecationCommands(), environmentCommands(), machineCommands(), replicaCommands(), recoveryCommands(), messageCommands(), scheduleCommands(), declareCommands(), stubCommands(),
+		queueCommands(), connectionCommands(), listingCommands(), liveCommands(), nodeCommands(),
+		memberCommands(), joiningCommands(), lifecycleCommands(), awaitCommands(),
+		definitionCommands(), settingCommands(), diagnosticCommands(), logCommands(), attemptCommands(), deprecationCommands(), environmentCommands(),
+		machineCommands(), replicaCommands(), recoveryCommands(), messageCommands(), scheduleCommands(), declareCommands(), stubCommands(),
 		checkCommands(), listenerCommands(), pluginCommands(), encryptionCommands(), mqttStateCommands(), protocolConnectionCommands(),
 		migrateCommands(),
 	)

@@ -67,7 +67,8 @@ func declareQueue() *command {
 	var d declared
 	var kind string
 	return &command{
-		use: "declare_queue [--vhost <vhost>] [--type <quorum|classic|stream>] [--arguments <json>] [--auto-delete] [--transient] <queue>", minArgs: 1, maxArgs: 1, section: queues, tools: 0,
+		use:     "declare_queue [--vhost <vhost>] [--type <quorum|classic|stream>] [--arguments <json>] [--auto-delete] [--transient] <queue>",
+		minArgs: 1, maxArgs: 1, section: queues, tools: 0,
 		short: "Declares a queue; succeeds if an equivalent queue already exists",
 		flags: func(f *pflag.FlagSet) {
 			d.flags(f)
@@ -94,7 +95,8 @@ func declareExchange() *command {
 	var internal bool
 	kind := "direct"
 	return &command{
-		use: "declare_exchange [--vhost <vhost>] [--type <type>] [--arguments <json>] [--auto-delete] [--transient] [--internal] <exchange>", minArgs: 1, maxArgs: 1, section: queues, tools: 0,
+		use:     "declare_exchange [--vhost <vhost>] [--type <type>] [--arguments <json>] [--auto-delete] [--transient] [--internal] <exchange>",
+		minArgs: 1, maxArgs: 1, section: queues, tools: 0,
 		short: "Declares an exchange; succeeds if an equivalent exchange already exists",
 		flags: func(f *pflag.FlagSet) {
 			d.flags(f)
@@ -117,7 +119,8 @@ func declareExchange() *command {
 func deleteExchange() *command {
 	var ifUnused bool
 	return &command{
-		use: "delete_exchange [--vhost <vhost>] [--if-unused] <exchange>", minArgs: 1, maxArgs: 1, section: queues, tools: 0, short: "Deletes an exchange and its bindings",
+		use: "delete_exchange [--vhost <vhost>] [--if-unused] <exchange>", minArgs: 1, maxArgs: 1,
+		section: queues, tools: 0, short: "Deletes an exchange and its bindings",
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVar(&ifUnused, "if-unused", false, "delete the exchange only if nothing is bound to it")
 		},

@@ -20,7 +20,8 @@ func definitionCommands() []*command {
 	var skip, pauseLinks bool
 	shared := func(f *pflag.FlagSet) {
 		f.StringVar(&format, "format", "json", "file format; only json is supported")
-		f.StringVar(&vhost, "only-vhost", "", "use the single-virtual-host format, which has only the exchanges, queues, bindings, policies and parameters of this virtual host") // RabbitMQ ignores --vhost here
+		f.StringVar(&vhost, "only-vhost", "", "use the single-virtual-host format, which has only the exchanges, queues, "+
+			"bindings, policies and parameters of this virtual host") // RabbitMQ ignores --vhost here
 	}
 	return []*command{
 		backupCommand(),
@@ -37,7 +38,8 @@ func definitionCommands() []*command {
 			},
 		},
 		{
-			use: "import_definitions <file_path> [--format <json | erlang>] [--skip-if-unchanged] [--pause-links]", maxArgs: 1, section: definitions, tools: inCtl, defaultTimeout: 3600,
+			use:     "import_definitions <file_path> [--format <json | erlang>] [--skip-if-unchanged] [--pause-links]",
+			maxArgs: 1, section: definitions, tools: inCtl, defaultTimeout: 3600,
 			short: "Imports definitions from a JSON file, or from standard input if no path is given",
 			flags: func(f *pflag.FlagSet) {
 				shared(f)

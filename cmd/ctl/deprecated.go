@@ -11,7 +11,8 @@ import (
 func deprecationCommands() []*command {
 	return []*command{
 		{
-			use: "check_if_any_deprecated_features_are_used", section: healthChecks, tools: inBoth, short: "Checks that the cluster uses no features that RabbitMQ has deprecated or removed",
+			use: "check_if_any_deprecated_features_are_used", section: healthChecks, tools: inBoth,
+			short: "Checks that the cluster uses no features that RabbitMQ has deprecated or removed",
 			run: func(c *call, _ []string) error {
 				used, err := c.deprecated()
 				if err != nil {
@@ -25,7 +26,8 @@ func deprecationCommands() []*command {
 			},
 		},
 		{
-			use: "check_if_cluster_has_classic_queue_mirroring_policy", section: healthChecks, tools: inDiagnostics, short: "Checks that no policy enables classic queue mirroring (Warren ignores the mirroring keys)",
+			use: "check_if_cluster_has_classic_queue_mirroring_policy", section: healthChecks, tools: inDiagnostics,
+			short: "Checks that no policy enables classic queue mirroring (Warren ignores the mirroring keys)",
 			run: func(c *call, _ []string) error {
 				used, err := c.deprecated()
 				if err != nil {

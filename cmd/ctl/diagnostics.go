@@ -53,14 +53,18 @@ func diagnosticCommands() []*command {
 	var unit string
 	var allVHosts bool
 	return []*command{
-		healthCheck("has_reached_target_cluster_size", inUpgrade, "Checks that the cluster has reached its target size, counting both running and stopped nodes", "Checking if the cluster has reached its target size on node %s ...",
+		healthCheck("has_reached_target_cluster_size", inUpgrade, "Checks that the cluster has reached its target size, "+
+			"counting both running and stopped nodes", "Checking if the cluster has reached its target size on node %s ...",
 			"Target cluster size has been reached on node %s", "reached-target-cluster-size"),
-		healthCheck("check_if_metadata_store_is_initialized", inDiagnostics, "Checks that the node's metadata store is initialized", "Checking if metadata store on node %s has completed its initialization ...",
+		healthCheck("check_if_metadata_store_is_initialized", inDiagnostics, "Checks that the node's metadata store is initialized",
+			"Checking if metadata store on node %s has completed its initialization ...",
 			"Metadata store on node %s has completed its initialization", "metadata-store", "initialized"),
-		healthCheck("check_if_metadata_store_is_initialized_with_data", inDiagnostics, "Checks that the node's metadata store is initialized and contains data", "Checking if metadata store on node %s has completed its initialization ...",
+		healthCheck("check_if_metadata_store_is_initialized_with_data", inDiagnostics, "Checks that the node's metadata store is "+
+			"initialized and contains data", "Checking if metadata store on node %s has completed its initialization ...",
 			"Metadata store on node %s has completed its initialization", "metadata-store", "initialized", "with-data"),
 		{
-			use: "check_certificate_expiration [--within <period>] [--unit <unit>]", section: healthChecks, tools: inDiagnostics, short: "Checks that none of the node's listener certificates expires within a given period",
+			use: "check_certificate_expiration [--within <period>] [--unit <unit>]", section: healthChecks, tools: inDiagnostics,
+			short: "Checks that none of the node's listener certificates expires within a given period",
 			flags: func(f *pflag.FlagSet) {
 				f.IntVar(&within, "within", 4, "length of the period, in the unit given by --unit")
 				f.StringVar(&unit, "unit", "weeks", "unit of --within: days, weeks, months or years")
@@ -88,7 +92,8 @@ func diagnosticCommands() []*command {
 			},
 		},
 		{
-			use: "check_for_quorum_queues_without_an_elected_leader [--vhost <vhost>] [--across-all-vhosts] <pattern>", minArgs: 1, maxArgs: 1, section: healthChecks, tools: inDiagnostics,
+			use:     "check_for_quorum_queues_without_an_elected_leader [--vhost <vhost>] [--across-all-vhosts] <pattern>",
+			minArgs: 1, maxArgs: 1, section: healthChecks, tools: inDiagnostics,
 			short: "Checks that every queue matching a pattern has a leader",
 			flags: func(f *pflag.FlagSet) {
 				f.BoolVar(&allVHosts, "across-all-vhosts", false, "check the queues in all virtual hosts")

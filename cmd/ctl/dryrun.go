@@ -76,7 +76,8 @@ func (c *call) previewVHostDeletion(name string) error {
 		}
 		*total += *q.Messages
 	}
-	return c.wouldDo(fmt.Sprintf("delete the virtual host and %d queue(s) with %s", len(found), reportedMessages(total)), row{"queues": len(found), "selected": total})
+	return c.wouldDo(fmt.Sprintf("delete the virtual host and %d queue(s) with %s", len(found), reportedMessages(total)),
+		row{"queues": len(found), "selected": total})
 }
 
 // previewOperation counts the messages that operate would act on, of at most total.

@@ -28,8 +28,9 @@ func environmentCommands() []*command {
 			},
 		},
 		{
-			use: "report", section: observability, tools: inBoth, defaultTimeout: 300, short: "Prints a full status report of the node and its cluster, for troubleshooting",
-			run: func(c *call, _ []string) error { return c.report() },
+			use: "report", section: observability, tools: inBoth, defaultTimeout: 300,
+			short: "Prints a full status report of the node and its cluster, for troubleshooting",
+			run:   func(c *call, _ []string) error { return c.report() },
 		},
 		{
 			use: "tls_versions", section: observability, tools: inDiagnostics, offline: true, short: "Lists the supported TLS versions",
@@ -40,7 +41,8 @@ func environmentCommands() []*command {
 		},
 		cipherSuites(),
 		{
-			use: "metadata_store_status", section: observability, tools: inDiagnostics, format: "pretty_table", short: "Shows the members of the meta group, which replicates the cluster's definitions",
+			use: "metadata_store_status", section: observability, tools: inDiagnostics, format: "pretty_table",
+			short: "Shows the members of the meta group, which replicates the cluster's definitions",
 			run: func(c *call, _ []string) error {
 				s, err := c.node.Status(c.ctx)
 				if err != nil {
@@ -56,7 +58,8 @@ func environmentCommands() []*command {
 func cipherSuites() *command {
 	var format string
 	return &command{
-		use: "cipher_suites [--format <openssl | erlang | map>] [--all]", section: observability, tools: inDiagnostics, offline: true, short: "Lists the supported TLS cipher suites",
+		use: "cipher_suites [--format <openssl | erlang | map>] [--all]", section: observability,
+		tools: inDiagnostics, offline: true, short: "Lists the supported TLS cipher suites",
 		long: "Insecure cipher suites cannot be enabled.",
 		flags: func(f *pflag.FlagSet) {
 			f.StringVar(&format, "format", "erlang", "name format: openssl (as used in rabbitmq.conf), erlang or map")
@@ -161,7 +164,8 @@ func (c *call) report() error {
 	}
 	for _, vhost := range names {
 		c.vhost = vhost
-		for _, name := range []string{"list_queues", "list_exchanges", "list_bindings", "list_consumers", "list_permissions", "list_policies", "list_operator_policies", "list_parameters"} {
+		for _, name := range []string{"list_queues", "list_exchanges", "list_bindings", "list_consumers",
+			"list_permissions", "list_policies", "list_operator_policies", "list_parameters"} {
 			if err := show(name); err != nil {
 				return err
 			}

@@ -67,11 +67,12 @@ func (t *Tool) failureOf(err error) *failure {
 	case errors.Is(err, context.DeadlineExceeded):
 		return &failure{code: exitTempFail, text: fmt.Sprintf("Error: operation timed out. Timeout value used: %v seconds", t.timeout), bare: true}
 	case errors.Is(err, control.ErrUnreachable):
-		return &failure{code: exitUnavailable, bare: true, text: "Error: unable to perform an operation on the node. Please see diagnostics information and suggestions below.\n\n" +
-			err.Error() + "\n\n" +
-			" * Is the node running?\n" +
-			" * Does --data or WARREN_DATA point to the node's data directory, and can this user access it?\n" +
-			" * To reach a node on another machine, use --url."}
+		return &failure{code: exitUnavailable, bare: true,
+			text: "Error: unable to perform an operation on the node. Please see diagnostics information and suggestions below.\n\n" +
+				err.Error() + "\n\n" +
+				" * Is the node running?\n" +
+				" * Does --data or WARREN_DATA point to the node's data directory, and can this user access it?\n" +
+				" * To reach a node on another machine, use --url."}
 	}
 	if r, ok := errors.AsType[*control.Refusal](err); ok {
 		if r.Code == http.StatusUnauthorized || r.Code == http.StatusForbidden {

@@ -10,7 +10,8 @@ import (
 
 func federationCommands() []*command {
 	var onlyDown bool
-	fields := columns("id vhost type exchange upstream_exchange queue upstream_queue upstream uri status error local_connection last_changed node reason warning forwarded pending")
+	fields := columns("id vhost type exchange upstream_exchange queue upstream_queue upstream uri " +
+		"status error local_connection last_changed node reason warning forwarded pending")
 	return []*command{
 		listing{
 			path: func(*call, []string) []string {

@@ -17,7 +17,8 @@ func joiningCommands() []*command {
 		{
 			use: "join_cluster [--disc | --ram] <existing_cluster_member>", minArgs: 1, maxArgs: 1, section: clustering, tools: inCtl, defaultTimeout: 120,
 			short: "Joins an empty standalone node to another node's cluster",
-			long: "Run stop_app before this command and start_app after it. Specify the cluster member as rabbit@host or host. If its gossip port (7946 by default) differs from this node's, use host:port. Both nodes must have the same cluster secret. " +
+			long: "Run stop_app before this command and start_app after it. Specify the cluster member as rabbit@host or host. " +
+				"If its gossip port (7946 by default) differs from this node's, use host:port. Both nodes must have the same cluster secret. " +
 				"Nothing changes if the member is unreachable.\n\nA node that is configured with seeds joins automatically and does not need this command.",
 			flags: func(f *pflag.FlagSet) {
 				f.Bool("disc", false, "ignored; every node stores its data on disk")
@@ -27,14 +28,16 @@ func joiningCommands() []*command {
 		},
 		{
 			use: "reset", section: clustering, tools: inCtl, defaultTimeout: 600, short: "Removes the node from its cluster and resets it to an empty node",
-			long: "Run stop_app before this command and start_app after it. The node's replicas move to other nodes first, so durable queues lose no messages. The command refuses to reset a standalone node that has data; use force_reset for that.\n\n" +
+			long: "Run stop_app before this command and start_app after it. The node's replicas move to other nodes first, so durable queues lose no messages. " +
+				"The command refuses to reset a standalone node that has data; use force_reset for that.\n\n" +
 				"If the node is configured with seeds, it joins the seed nodes' cluster again after the reset.",
 			run: func(c *call, _ []string) error { return c.reset("Resetting node %s ...", false) },
 		},
 		{
 			use: "force_reset", section: clustering, tools: inCtl, defaultTimeout: 600, short: "Resets the node even if that deletes messages and definitions",
-			long: "A cluster member first tries to leave its cluster, as it does with reset. If it cannot leave, run forget_cluster_node on a remaining node afterward. If the remaining nodes have no majority, run force_standalone_khepri_boot on one of them instead.",
-			run:  func(c *call, _ []string) error { return c.reset("Forcefully resetting node %s ...", true) },
+			long: "A cluster member first tries to leave its cluster, as it does with reset. If it cannot leave, run forget_cluster_node on a remaining " +
+				"node afterward. If the remaining nodes have no majority, run force_standalone_khepri_boot on one of them instead.",
+			run: func(c *call, _ []string) error { return c.reset("Forcefully resetting node %s ...", true) },
 		},
 	}
 }
@@ -85,9 +88,11 @@ func (c *call) reinitialize(path string, order control.Renewal) error {
 		case err != nil || !now.Ready || (now.ID == before.ID && now.Epoch == before.Epoch):
 			return false, c.ctx.Err()
 		case now.ID == before.ID:
-			return false, &failure{code: exitUnavailable, text: "Nothing was changed, because definitions were added to the node or another node joined it while the command was running."}
+			return false, &failure{code: exitUnavailable,
+				text: "Nothing was changed, because definitions were added to the node or another node joined it while the command was running."}
 		case order.Other != "" && len(now.Nodes) < 2:
-			return false, &failure{code: exitUnavailable, text: "The node could not join the cluster of " + order.Other + " and is running standalone. See the node's log for details."}
+			return false, &failure{code: exitUnavailable, text: "The node could not join the cluster of " +
+				order.Other + " and is running standalone. See the node's log for details."}
 		}
 		return true, nil
 	}))
@@ -98,8 +103,9 @@ func (c *call) reinitializeError(err error) error {
 	r, refused := errors.AsType[*control.Refusal](err)
 	switch {
 	case refused && r.Code == http.StatusPreconditionRequired:
-		return &failure{code: exitUsage, bare: true, text: "Error: this command requires the 'rabbit' app to be stopped on the target node. Stop it with 'rabbitmqctl stop_app'.\n" +
-			"Arguments given:\n\t" + strings.Join(c.rawArgs, " ")}
+		return &failure{code: exitUsage, bare: true,
+			text: "Error: this command requires the 'rabbit' app to be stopped on the target node. Stop it with 'rabbitmqctl stop_app'.\n" +
+				"Arguments given:\n\t" + strings.Join(c.rawArgs, " ")}
 	case refused && r.Code == http.StatusPreconditionFailed:
 		return unsupported(r.Reason)
 	}

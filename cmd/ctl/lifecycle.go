@@ -17,7 +17,8 @@ func lifecycleCommands() []*command {
 	wait := true
 	return []*command{
 		{
-			use: "stop [--idempotent] [<pidfile>]", maxArgs: 1, section: nodes, tools: inCtl, defaultTimeout: 120, short: "Moves the node's queue leaders to other nodes, then stops the node",
+			use: "stop [--idempotent] [<pidfile>]", maxArgs: 1, section: nodes, tools: inCtl, defaultTimeout: 120,
+			short: "Moves the node's queue leaders to other nodes, then stops the node",
 			flags: func(f *pflag.FlagSet) {
 				f.BoolVar(&idempotent, "idempotent", false, "succeed even if the node is not running")
 			},
@@ -56,17 +57,23 @@ func lifecycleCommands() []*command {
 					map[string]any{"result": "ok", "node": self.Name})
 			},
 		},
-		adminCommand("suspend_listeners", inCtl, connections, "Stops accepting client connections; existing connections stay open", "Will suspend client connection listeners on node %s. The node will no longer accept client connections!",
+		adminCommand("suspend_listeners", inCtl, connections, "Stops accepting client connections; existing connections stay open",
+			"Will suspend client connection listeners on node %s. The node will no longer accept client connections!",
 			func(c *call) error { return c.sendAdminCommand(http.MethodPut, "", "suspension") }),
-		adminCommand("resume_listeners", inCtl, connections, "Resumes accepting client connections", "Will resume client connection listeners on node %s. The node will now accept client connections",
+		adminCommand("resume_listeners", inCtl, connections, "Resumes accepting client connections",
+			"Will resume client connection listeners on node %s. The node will now accept client connections",
 			func(c *call) error { return c.sendAdminCommand(http.MethodDelete, "", "suspension") }),
 		adminCommand("rotate_logs", inCtl, nodes, "Reopens the log file after external rotation (same as SIGHUP)", "Rotating logs for node %s ...",
 			func(c *call) error { return c.sendAdminCommand(http.MethodPost, "", "log", "rotation") }),
-		adminCommand("force_gc", inCtl, nodes, "Runs garbage collection and returns free memory to the operating system", "Will ask all processes on node %s to schedule a full sweep GC",
+		adminCommand("force_gc", inCtl, nodes, "Runs garbage collection and returns free memory to the operating system",
+			"Will ask all processes on node %s to schedule a full sweep GC",
 			func(c *call) error { return c.sendAdminCommand(http.MethodPost, "", "collection") }),
-		adminCommand("drain", inUpgrade, nodes, "Puts the node in maintenance mode, in which it serves no clients and leads no queues", "Will put node %s into maintenance mode. The node will no longer serve any client traffic!", drain),
-		adminCommand("revive", inUpgrade, nodes, "Takes the node out of maintenance mode", "Will put node %s back into regular operating mode. The node will again serve client traffic and host primary queue replicas.", revive),
-		adminCommand("stop_app", inCtl, nodes, "Puts the node in maintenance mode (same as drain); the node remains a cluster member", "Stopping rabbit application on node %s ...", drain),
+		adminCommand("drain", inUpgrade, nodes, "Puts the node in maintenance mode, in which it serves no clients and leads no queues",
+			"Will put node %s into maintenance mode. The node will no longer serve any client traffic!", drain),
+		adminCommand("revive", inUpgrade, nodes, "Takes the node out of maintenance mode",
+			"Will put node %s back into regular operating mode. The node will again serve client traffic and host primary queue replicas.", revive),
+		adminCommand("stop_app", inCtl, nodes, "Puts the node in maintenance mode (same as drain); the node remains a cluster member",
+			"Stopping rabbit application on node %s ...", drain),
 		adminCommand("start_app", inCtl, nodes, "Takes the node out of maintenance mode (same as revive)", "Starting node %s ...", revive),
 	}
 }

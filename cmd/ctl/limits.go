@@ -21,7 +21,8 @@ func limitCommands() []*command {
 		{
 			use: "set_vhost_limits [--vhost <vhost>] <definition>", minArgs: 1, maxArgs: 1, section: vhosts, tools: inCtl,
 			short: "Sets a virtual host's limits and quotas",
-			long:  "The definition is a JSON object with the keys max-connections, max-queues, max-publish-rate (messages per second), max-publish-byte-rate (bytes per second) and max-stored-bytes. A limit that you omit is cleared.",
+			long: "The definition is a JSON object with the keys max-connections, max-queues, max-publish-rate (messages per second), " +
+				"max-publish-byte-rate (bytes per second) and max-stored-bytes. A limit that you omit is cleared.",
 			run: func(c *call, args []string) error {
 				c.banner("Setting vhost limits to \"%s\" for vhost %q ...", args[0], c.vhost)
 				return c.setLimits(args[0], "vhost-limits", c.vhost, vhostLimits(), noVHost(c.vhost))
@@ -38,7 +39,8 @@ func limitCommands() []*command {
 		{
 			use: "set_user_limits <username> <definition>", minArgs: 2, maxArgs: 2, section: users, tools: inCtl,
 			short: "Sets a user's limits and quotas",
-			long:  "The definition is a JSON object with the keys max-connections, max-channels, max-publish-rate (messages per second), max-publish-byte-rate (bytes per second) and max-stored-bytes. A limit that you omit keeps its value.",
+			long: "The definition is a JSON object with the keys max-connections, max-channels, max-publish-rate (messages per second), " +
+				"max-publish-byte-rate (bytes per second) and max-stored-bytes. A limit that you omit keeps its value.",
 			run: func(c *call, args []string) error {
 				c.banner("Setting user limits to \"%s\" for user %q ...", args[1], args[0])
 				return c.setLimits(args[1], "user-limits", args[0], nil, noUser(args[0]))

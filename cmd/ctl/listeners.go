@@ -50,7 +50,8 @@ func listenerCommands() []*command {
 		},
 		deliveryCommand(),
 		{
-			use: "check_port_listener <port>", minArgs: 1, maxArgs: 1, section: healthChecks, tools: inDiagnostics, short: "Checks that the node has a listener on a port",
+			use: "check_port_listener <port>", minArgs: 1, maxArgs: 1, section: healthChecks,
+			tools: inDiagnostics, short: "Checks that the node has a listener on a port",
 			run: func(c *call, args []string) error {
 				name, list, err := c.listeners()
 				if err != nil {
@@ -66,7 +67,8 @@ func listenerCommands() []*command {
 			},
 		},
 		{
-			use: "check_protocol_listener <protocol>", minArgs: 1, maxArgs: 1, section: healthChecks, tools: inDiagnostics, short: "Checks that the node has a listener for a protocol",
+			use: "check_protocol_listener <protocol>", minArgs: 1, maxArgs: 1, section: healthChecks,
+			tools: inDiagnostics, short: "Checks that the node has a listener for a protocol",
 			run: func(c *call, args []string) error {
 				name, list, err := c.listeners()
 				if err != nil {
@@ -85,7 +87,8 @@ func listenerCommands() []*command {
 				slices.Sort(found)
 				return &failure{
 					code: exitUnavailable, json: map[string]any{"result": "error", "missing": wanted, "protocols": found, "listeners": described(list)},
-					text: fmt.Sprintf("No listener for protocol %s is active on node %s. Found listeners for the following protocols: %s", wanted, name, strings.Join(found, ", ")),
+					text: fmt.Sprintf("No listener for protocol %s is active on node %s. Found listeners for the following protocols: %s",
+						wanted, name, strings.Join(found, ", ")),
 				}
 			},
 		},

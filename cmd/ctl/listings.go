@@ -39,27 +39,36 @@ func listingCommands() []*command {
 			use: "list_users [--no-table-headers]", short: "Lists users and their tags", section: users, tools: inBoth,
 			columns: columns("user tags"),
 		}),
-		listing{path: func(c *call, _ []string) []string { return []string{"vhosts", c.vhost, "permissions"} }, banner: bannerFunc("Listing permissions for vhost %q ...", itsVHost)}.lists(command{
-			use: "list_permissions [--vhost <vhost>] [--no-table-headers]", short: "Lists the permissions of all users in a virtual host", section: access, tools: inBoth,
+		listing{path: func(c *call, _ []string) []string { return []string{"vhosts", c.vhost, "permissions"} },
+			banner: bannerFunc("Listing permissions for vhost %q ...", itsVHost)}.lists(command{
+			use:   "list_permissions [--vhost <vhost>] [--no-table-headers]",
+			short: "Lists the permissions of all users in a virtual host", section: access, tools: inBoth,
 			columns: columns("user configure write read"),
 		}),
-		listing{path: func(_ *call, args []string) []string { return []string{"users", args[0], "permissions"} }, banner: bannerFunc("Listing permissions for user %q ...", itsUser)}.lists(command{
+		listing{path: func(_ *call, args []string) []string { return []string{"users", args[0], "permissions"} },
+			banner: bannerFunc("Listing permissions for user %q ...", itsUser)}.lists(command{
 			use: "list_user_permissions [--no-table-headers] <username>", short: "Lists a user's permissions in all virtual hosts", section: access, tools: inBoth,
 			minArgs: 1, maxArgs: 1, columns: columns("vhost configure write read"),
 		}),
-		listing{path: func(c *call, _ []string) []string { return []string{"vhosts", c.vhost, "topic-permissions"} }, banner: bannerFunc("Listing topic permissions for vhost %q ...", itsVHost)}.lists(command{
+		listing{path: func(c *call, _ []string) []string { return []string{"vhosts", c.vhost, "topic-permissions"} },
+			banner: bannerFunc("Listing topic permissions for vhost %q ...", itsVHost)}.lists(command{
 			use: "list_topic_permissions [--vhost <vhost>] [--no-table-headers]", short: "Lists the topic permissions in a virtual host", section: access, tools: inBoth,
 			columns: columns("user exchange write read"),
 		}),
-		listing{path: func(_ *call, args []string) []string { return []string{"users", args[0], "topic-permissions"} }, headless: true, banner: bannerFunc("Listing topic permissions for user %q ...", itsUser)}.lists(command{
-			use: "list_user_topic_permissions [--no-table-headers] <username>", short: "Lists a user's topic permissions in all virtual hosts", section: access, tools: inBoth,
+		listing{path: func(_ *call, args []string) []string { return []string{"users", args[0], "topic-permissions"} },
+			headless: true, banner: bannerFunc("Listing topic permissions for user %q ...", itsUser)}.lists(command{
+			use:   "list_user_topic_permissions [--no-table-headers] <username>",
+			short: "Lists a user's topic permissions in all virtual hosts", section: access, tools: inBoth,
 			minArgs: 1, maxArgs: 1, columns: columns("vhost exchange write read"),
 		}),
 		listing{path: inVHost("policies"), shape: asJSON("definition"), banner: bannerFunc("Listing policies for vhost %q ...", itsVHost)}.lists(command{
-			use: "list_policies [--vhost <vhost>] [--no-table-headers]", short: "Lists the policies in a virtual host", section: policies, tools: inBoth, columns: policy,
+			use: "list_policies [--vhost <vhost>] [--no-table-headers]", short: "Lists the policies in a virtual host",
+			section: policies, tools: inBoth, columns: policy,
 		}),
-		listing{path: inVHost("operator-policies"), shape: asJSON("definition"), banner: bannerFunc("Listing operator policy overrides for vhost %q ...", itsVHost)}.lists(command{
-			use: "list_operator_policies [--vhost <vhost>] [--no-table-headers]", short: "Lists the operator policies in a virtual host", section: policies, tools: inBoth, columns: policy,
+		listing{path: inVHost("operator-policies"), shape: asJSON("definition"),
+			banner: bannerFunc("Listing operator policy overrides for vhost %q ...", itsVHost)}.lists(command{
+			use:   "list_operator_policies [--vhost <vhost>] [--no-table-headers]",
+			short: "Lists the operator policies in a virtual host", section: policies, tools: inBoth, columns: policy,
 		}),
 		listing{path: inVHost("exchanges"), defaults: columns("name type"), banner: bannerFunc("Listing exchanges for vhost %s ...", itsVHost)}.lists(command{
 			use: "list_exchanges [--vhost <vhost>] [--no-table-headers] [<column> ...]", short: "Lists exchanges", section: queues, tools: inBoth,

@@ -18,7 +18,8 @@ func liveCommands() []*command {
 	return []*command{
 		listQueues(),
 		listing{
-			path: inVHost("queues"), defaults: columns("name"), banner: bannerFunc("Listing unresponsive queues for vhost %s ...", itsVHost), query: columnsQuery("vhost state messages", nil),
+			path: inVHost("queues"), defaults: columns("name"), banner: bannerFunc("Listing unresponsive queues for vhost %s ...", itsVHost),
+			query: columnsQuery("vhost state messages", nil),
 			keep: func(c *call, r row) bool {
 				return !inOtherVHost(r["vhost"], c.vhost) && (r["state"] == "down" || r["messages"] == nil)
 			},
@@ -31,7 +32,8 @@ func liveCommands() []*command {
 			},
 		}),
 		listing{
-			path: at("connections"), defaults: columns("user peer_host peer_port state"), banner: bannerFunc("Listing connections ...", nil), query: columnsQuery("name node", nil),
+			path: at("connections"), defaults: columns("user peer_host peer_port state"),
+			banner: bannerFunc("Listing connections ...", nil), query: columnsQuery("name node", nil),
 			shape: func(r row) { r["pid"] = pid(r["node"], r["name"]) },
 		}.lists(command{
 			use: "list_connections [--no-table-headers] [<column> ...]", short: "Lists the connections on all nodes", section: connections, tools: inBoth,
@@ -42,7 +44,8 @@ func liveCommands() []*command {
 				send_pend connected_at node`),
 		}),
 		listing{
-			path: at("channels"), defaults: columns("pid user consumer_count messages_unacknowledged"), banner: bannerFunc("Listing channels ...", nil), query: columnsQuery("name node connection_details", nil),
+			path: at("channels"), defaults: columns("pid user consumer_count messages_unacknowledged"),
+			banner: bannerFunc("Listing channels ...", nil), query: columnsQuery("name node connection_details", nil),
 			shape: func(r row) {
 				r["pid"], r["connection"] = pid(r["node"], r["name"]), pid(r["node"], nameIn(r["connection_details"]))
 			},
@@ -58,7 +61,8 @@ func liveCommands() []*command {
 				r["queue_name"], r["channel_pid"] = nameIn(r["queue"]), channelPID(r)
 			},
 		}.lists(command{
-			use: "list_consumers [--vhost <vhost>] [--no-table-headers] [<column> ...]", short: "Lists the consumers in a virtual host", section: connections, tools: inBoth,
+			use:   "list_consumers [--vhost <vhost>] [--no-table-headers] [<column> ...]",
+			short: "Lists the consumers in a virtual host", section: connections, tools: inBoth,
 			columns: columns("queue_name channel_pid consumer_tag ack_required prefetch_count active activity_status arguments filter browse"),
 		}),
 	}
@@ -119,7 +123,8 @@ func listQueues() *command {
 		short: "Lists queues and their properties", section: queues, tools: inBoth,
 		columns: columns(`name durable auto_delete arguments policy operator_policy effective_policy_definition pid owner_pid exclusive
 			exclusive_consumer_pid exclusive_consumer_tag messages_ready messages_unacknowledged messages messages_ready_ram
-			messages_unacknowledged_ram messages_ram messages_paged_out messages_dlx messages_scheduled messages_persistent message_bytes message_bytes_ready message_bytes_unacknowledged
+			messages_unacknowledged_ram messages_ram messages_paged_out messages_dlx messages_scheduled messages_persistent
+			message_bytes message_bytes_ready message_bytes_unacknowledged
 			message_bytes_ram message_bytes_persistent head_message_timestamp disk_reads disk_writes consumers consumer_utilisation
 			consumer_capacity memory state type leader members online oldest_message_age messages_deduplicated deduplication_ids
 			group_key group_keys_owned messages_waiting_for_key`),

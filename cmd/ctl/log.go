@@ -42,7 +42,8 @@ func logCommands() []*command {
 			},
 		},
 		{
-			use: "log_tail_stream [--duration|-d <seconds>]", section: observability, tools: inDiagnostics, defaultTimeout: year, short: "Streams new lines from the node's log",
+			use: "log_tail_stream [--duration|-d <seconds>]", section: observability, tools: inDiagnostics,
+			defaultTimeout: year, short: "Streams new lines from the node's log",
 			flags: func(f *pflag.FlagSet) { f.IntVarP(&duration, "duration", "d", year, "number of seconds to stream") },
 			run: func(c *call, _ []string) error {
 				name, err := c.targetNodeName()

@@ -30,7 +30,8 @@ func machineCommands() []*command {
 			},
 		},
 		{
-			use: "list_network_interfaces", section: observability, tools: inDiagnostics, offline: true, short: "Lists this machine's network interfaces and their addresses",
+			use: "list_network_interfaces", section: observability, tools: inDiagnostics, offline: true,
+			short: "Lists this machine's network interfaces and their addresses",
 			flags: func(f *pflag.FlagSet) { f.Bool("offline", false, "ignored; this command never contacts a node") },
 			run:   func(c *call, _ []string) error { return c.interfaces() },
 		},
@@ -50,7 +51,8 @@ func machineCommands() []*command {
 			run: func(c *call, _ []string) error { return c.certificates() },
 		},
 		{
-			use: "message_size_stats", section: observability, tools: inDiagnostics, format: "pretty_table", short: "Shows the size distribution of published messages across all nodes",
+			use: "message_size_stats", section: observability, tools: inDiagnostics, format: "pretty_table",
+			short: "Shows the size distribution of published messages across all nodes",
 			run: func(c *call, _ []string) error {
 				c.banner("Gathering message size statistics across the cluster ...")
 				var classes []row

@@ -13,7 +13,8 @@ import (
 )
 
 // stillRunningHint is appended to RabbitMQ's error text, because in Warren stop_app only enters maintenance mode.
-const stillRunningHint = "\nIn Warren, stop_app is not enough: the node's process must have exited. To remove a running node, run stop_app and then reset on its machine."
+const stillRunningHint = "\nIn Warren, stop_app is not enough: the node's process must have exited. " +
+	"To remove a running node, run stop_app and then reset on its machine."
 
 // memberCommands returns the commands that manage cluster members.
 func memberCommands() []*command {
@@ -106,7 +107,8 @@ func forgetNode(c *call, name string, force bool) error {
 	if r, ok := errors.AsType[*control.Refusal](err); ok {
 		switch r.Code {
 		case http.StatusConflict:
-			err = &failure{code: exitUnavailable, text: fmt.Sprintf("RabbitMQ on node %s must be stopped with 'rabbitmqctl -n %s stop_app' before it can be removed"+stillRunningHint, name, name)}
+			err = &failure{code: exitUnavailable,
+				text: fmt.Sprintf("RabbitMQ on node %s must be stopped with 'rabbitmqctl -n %s stop_app' before it can be removed"+stillRunningHint, name, name)}
 		case http.StatusNotFound:
 			err = &failure{code: exitUnavailable, text: "The node selected is not in the cluster."}
 		case http.StatusPreconditionFailed:

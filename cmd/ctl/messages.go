@@ -30,7 +30,8 @@ type selection struct {
 const pageMessages = 500
 
 // selectionHelp is part of the help of every command that changes selected messages.
-const selectionHelp = "Use the options to select messages; a message must match all of them. --dry-run counts the selected messages. Without a selection, the command applies to all ready messages. It always skips unacknowledged messages."
+const selectionHelp = "Use the options to select messages; a message must match all of them. --dry-run counts the selected messages. " +
+	"Without a selection, the command applies to all ready messages. It always skips unacknowledged messages."
 
 func (s *selection) flags(f *pflag.FlagSet) {
 	f.UintSliceVar(&s.numbers, "numbers", nil, "select messages by the numbers that list_messages shows, such as 7,9")
@@ -201,8 +202,9 @@ func listMessages() *command {
 	limit := 50
 	return &command{
 		use: "list_messages [--vhost <vhost>] [--limit <limit>] <queue> [<column> ...]", minArgs: 1, maxArgs: -1, section: messages, tools: 0,
-		short:   "Lists the messages in a queue without removing them",
-		columns: columns("number state consumer_tag redelivered requeue_count failed published_at expires_at reason died_at exchange routing_key payload_bytes payload payload_encoding properties"),
+		short: "Lists the messages in a queue without removing them",
+		columns: columns("number state consumer_tag redelivered requeue_count failed published_at expires_at " +
+			"reason died_at exchange routing_key payload_bytes payload payload_encoding properties"),
 		flags: func(f *pflag.FlagSet) {
 			s.flags(f)
 			f.BoolVar(&s.unacknowledged, "unacknowledged", false, "select messages that have been delivered but not acknowledged")
@@ -330,7 +332,8 @@ func (c *call) messagesIn(name string, s *selection) (int, error) {
 	case s.delayed:
 		return in.Delayed, nil
 	case in.Messages == nil:
-		return 0, &failure{code: exitUnavailable, text: fmt.Sprintf("The leader of queue '%s' did not report a message count. Check the queue with quorum_status, then try again.", name)}
+		return 0, &failure{code: exitUnavailable,
+			text: fmt.Sprintf("The leader of queue '%s' did not report a message count. Check the queue with quorum_status, then try again.", name)}
 	case s.dead:
 		return in.Dead, nil
 	}
@@ -341,7 +344,8 @@ func deleteMessages() *command {
 	var s selection
 	var yes bool
 	return &command{
-		use: "delete_messages [--vhost <vhost>] [--routing-key <key>] [--header <name=value>] [--text <text>] [--yes] <queue>", minArgs: 1, maxArgs: 1, section: messages, tools: 0, defaultTimeout: 3600,
+		use:     "delete_messages [--vhost <vhost>] [--routing-key <key>] [--header <name=value>] [--text <text>] [--yes] <queue>",
+		minArgs: 1, maxArgs: 1, section: messages, tools: 0, defaultTimeout: 3600,
 		short: "Deletes messages from a queue", long: selectionHelp,
 		flags: func(f *pflag.FlagSet) {
 			s.flags(f)
@@ -360,7 +364,8 @@ func deleteMessages() *command {
 func moveMessages() *command {
 	var s selection
 	return &command{
-		use: "move_messages [--vhost <vhost>] [--routing-key <key>] [--header <name=value>] [--text <text>] <queue> <destination queue>", minArgs: 2, maxArgs: 2, section: messages, tools: 0, defaultTimeout: 3600,
+		use:     "move_messages [--vhost <vhost>] [--routing-key <key>] [--header <name=value>] [--text <text>] <queue> <destination queue>",
+		minArgs: 2, maxArgs: 2, section: messages, tools: 0, defaultTimeout: 3600,
 		short: "Moves messages from one queue to another", long: selectionHelp, flags: s.flags,
 		run: func(c *call, args []string) error {
 			c.banner("Moving messages from queue '%s' to '%s' in vhost '%s' ...", args[0], args[1], c.vhost)
@@ -372,9 +377,11 @@ func moveMessages() *command {
 func requeueMessages() *command {
 	var s selection
 	return &command{
-		use: "requeue_messages [--vhost <vhost>] [--routing-key <key>] [--header <name=value>] [--text <text>] <queue>", minArgs: 1, maxArgs: 1, section: messages, tools: 0, defaultTimeout: 3600,
+		use:     "requeue_messages [--vhost <vhost>] [--routing-key <key>] [--header <name=value>] [--text <text>] <queue>",
+		minArgs: 1, maxArgs: 1, section: messages, tools: 0, defaultTimeout: 3600,
 		short: "Moves dead-lettered messages back to their source queues",
-		long:  "<queue> is the dead-letter queue. Each message returns to the queue that most recently dead-lettered it. With --delayed, <queue> is a delayed-message exchange, and the selected messages are routed immediately.\n\n" + selectionHelp,
+		long: "<queue> is the dead-letter queue. Each message returns to the queue that most recently dead-lettered it. " +
+			"With --delayed, <queue> is a delayed-message exchange, and the selected messages are routed immediately.\n\n" + selectionHelp,
 		flags: s.flags,
 		run: func(c *call, args []string) error {
 			c.banner("Requeueing messages from queue '%s' in vhost '%s' ...", args[0], c.vhost)

@@ -52,14 +52,16 @@ func (o *migrateOptions) flags(f *pflag.FlagSet) {
 	f.StringVar(&o.from.cert, "from-cert", "", "PEM file of the TLS client certificate for the source")
 	f.StringVar(&o.from.key, "from-key", "", "PEM file of the private key for --from-cert")
 	f.BoolVar(&o.from.insecure, "from-insecure", false, "do not verify the source's TLS certificate")
-	f.StringVar(&o.Source.AMQP, "from-amqp", "", "AMQP URI of the source, such as amqps://rabbit:5671 (default: the host of --from and the port that the source reports)")
+	f.StringVar(&o.Source.AMQP, "from-amqp", "",
+		"AMQP URI of the source, such as amqps://rabbit:5671 (default: the host of --from and the port that the source reports)")
 	f.StringVar(&o.Target.AMQP, "to-amqp", "", "AMQP URI of Warren; if it names no user, a temporary one is created (default: the node's own listener)")
 	f.StringVar(&o.queues, "queues", "", "regular expression; only the messages of matching queues are moved")
 	f.BoolVar(&o.SkipMessages, "definitions-only", false, "import the definitions and move no messages")
 	f.BoolVar(&o.SkipDefinitions, "messages-only", false, "move messages to the queues that Warren has, and import no definitions")
 	f.StringVar(&o.StateFile, "state", "warren-migrate.state", "file that records the progress, so that the migration can be resumed")
 	f.IntVar(&o.Parallel, "parallel", 4, "number of queues to move at the same time")
-	f.BoolVar(&o.AcceptMissing, "accept-missing", false, "report undelivered stream offsets and messages that are missing in Warren, but do not fail because of them")
+	f.BoolVar(&o.AcceptMissing, "accept-missing", false,
+		"report undelivered stream offsets and messages that are missing in Warren, but do not fail because of them")
 	f.BoolVar(&o.NoAMQP10, "no-amqp10", false, "read messages only over AMQP 0-9-1, which is faster but converts any AMQP 1.0 messages")
 	f.BoolVar(&o.IgnoreDeliveryLimit, "ignore-delivery-limit", false, "move a queue even if an interruption could exceed its delivery limit at the source")
 }
@@ -70,8 +72,10 @@ func (o *migrateOptions) configure(c *call) (err error) {
 	o.from.env = func(name string) string { return c.env(strings.Replace(name, "WARREN_", "WARREN_FROM_", 1)) }
 	from, err := url.Parse(o.from.url)
 	switch {
-	case err != nil || (from.Scheme != "http" && from.Scheme != "https") || from.Host == "" || from.User.Username() == "" || strings.Contains(from.Path+from.RawQuery+from.Fragment, "@"):
-		return misuse("--from must be the address of the source's HTTP API with a user, such as http://admin@rabbit:15672. Percent-encode special characters in a password.")
+	case err != nil || (from.Scheme != "http" && from.Scheme != "https") || from.Host == "" ||
+		from.User.Username() == "" || strings.Contains(from.Path+from.RawQuery+from.Fragment, "@"):
+		return misuse("--from must be the address of the source's HTTP API with a user, such as http://admin@rabbit:15672. " +
+			"Percent-encode special characters in a password.")
 	case o.SkipDefinitions && o.SkipMessages:
 		return misuse("--definitions-only and --messages-only cannot be used together.")
 	case o.SkipMessages && o.queues != "":

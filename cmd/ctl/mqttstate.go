@@ -33,9 +33,11 @@ func mqttStateCommands() []*command {
 			path: inMQTT("sessions"), defaults: columns("client_id connected expiry_interval"), banner: bannerFunc("Listing MQTT sessions for vhost %q ...", itsVHost),
 		}.lists(command{
 			use: "list_mqtt_sessions [--vhost <vhost>] [--no-table-headers] [<column> ...]", section: connections, tools: inCtl,
-			short:   "Lists persistent MQTT sessions",
-			long:    "The list includes clean sessions that have a will or a shared subscription. The expiry interval is in seconds, and times are in Unix milliseconds.",
-			columns: columns("client_id queue connected node user expiry_interval disconnected_at expires_at has_will awaiting_pubrel awaiting_pubcomp shared_subscriptions"),
+			short: "Lists persistent MQTT sessions",
+			long: "The list includes clean sessions that have a will or a shared subscription. " +
+				"The expiry interval is in seconds, and times are in Unix milliseconds.",
+			columns: columns("client_id queue connected node user expiry_interval disconnected_at " +
+				"expires_at has_will awaiting_pubrel awaiting_pubcomp shared_subscriptions"),
 		}),
 		{
 			use: "delete_mqtt_session [--vhost <vhost>] <client id>", minArgs: 1, maxArgs: 1, section: connections, tools: inCtl,

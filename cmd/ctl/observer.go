@@ -20,7 +20,8 @@ func observerCommand() *command {
 	var interval int
 	return &command{
 		use: "observer [--interval|-i <seconds>]", section: observability, tools: inDiagnostics, defaultTimeout: year,
-		short: "Shows a live view of the node and the busiest queues and connections", long: "Press Ctrl-C to exit. If the output is not a terminal, the command prints the view once and exits.",
+		short: "Shows a live view of the node and the busiest queues and connections",
+		long:  "Press Ctrl-C to exit. If the output is not a terminal, the command prints the view once and exits.",
 		flags: func(f *pflag.FlagSet) { f.IntVarP(&interval, "interval", "i", 5, "seconds between refreshes") },
 		run: func(c *call, _ []string) error {
 			if interval < 1 {
@@ -168,9 +169,11 @@ func (o *observed) text() string {
 	fmt.Fprintf(&b, "%s  node %s in cluster %s, up %v\n", o.At, o.Node, all.Name, time.Duration(o.Uptime)*time.Second)
 	fmt.Fprintf(&b, "memory %s of %s, disk free %s, file descriptors %d\n", mib(o.Memory), mib(o.Limit), mib(o.Disk), o.Files)
 	fmt.Fprintf(&b, "alarms: %s\n\n", cmp.Or(strings.Join(texts(o.Alarms), ", "), "none"))
-	fmt.Fprintf(&b, "%d connections, %d channels, %d consumers, %d queues\n", all.Totals["connections"], all.Totals["channels"], all.Totals["consumers"], all.Totals["queues"])
+	fmt.Fprintf(&b, "%d connections, %d channels, %d consumers, %d queues\n", all.Totals["connections"],
+		all.Totals["channels"], all.Totals["consumers"], all.Totals["queues"])
 	fmt.Fprintf(&b, "%d messages: %d ready, %d unacknowledged\n", all.Queues.Messages, all.Queues.Ready, all.Queues.Unacked)
-	fmt.Fprintf(&b, "messages/s: %.1f published, %.1f confirmed, %.1f delivered, %.1f acknowledged\n", flow.Published.Rate, flow.Confirmed.Rate, flow.Delivered.Rate, flow.Acked.Rate)
+	fmt.Fprintf(&b, "messages/s: %.1f published, %.1f confirmed, %.1f delivered, %.1f acknowledged\n",
+		flow.Published.Rate, flow.Confirmed.Rate, flow.Delivered.Rate, flow.Acked.Rate)
 	t := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	fmt.Fprint(t, "\nqueue\tmessages\tpublished/s\tdelivered/s\tconsumers\n")
 	for _, q := range o.Queues {

@@ -68,7 +68,8 @@ func valueWithoutSecrets(r row) {
 func (c *call) setParameter(value string, body map[string]any, path ...string) error {
 	if invalid, ok := errors.AsType[*json.SyntaxError](json.Unmarshal([]byte(value), new(json.RawMessage))); ok {
 		if hideURISecrets(value) != value {
-			return &failure{code: exitUnavailable, text: fmt.Sprintf("JSON decoding error at byte %d of the value, which is not shown because it may contain a password", invalid.Offset)}
+			return &failure{code: exitUnavailable,
+				text: fmt.Sprintf("JSON decoding error at byte %d of the value, which is not shown because it may contain a password", invalid.Offset)}
 		}
 		return &failure{code: exitUnavailable, text: "JSON decoding error: " + value}
 	}

@@ -83,7 +83,8 @@ func pluginCommands() []*command {
 			},
 		},
 		{
-			use: "is_enabled <plugin1> [ <plugin2>] [--offline] [--online]", minArgs: 1, maxArgs: -1, section: pluginSection, tools: inPlugins, offline: true, flags: mode,
+			use: "is_enabled <plugin1> [ <plugin2>] [--offline] [--online]", minArgs: 1, maxArgs: -1,
+			section: pluginSection, tools: inPlugins, offline: true, flags: mode,
 			short: "Checks that the named plugins are enabled", run: (*call).checkPlugins,
 		},
 		{
@@ -269,7 +270,8 @@ func listPlugins() *command {
 				return err
 			}
 			found := slices.DeleteFunc(describePlugins(status), func(p listedPlugin) bool {
-				return !matches.MatchString(p.Name) || (implicit && p.enabled == "not_enabled") || (explicit && !implicit && p.enabled != "enabled")
+				hidden := (implicit && p.enabled == "not_enabled") || (explicit && !implicit && p.enabled != "enabled")
+				return hidden || !matches.MatchString(p.Name)
 			})
 			if len(found) == 0 && !explicit {
 				c.warnOfUnsupported(matches.MatchString)
@@ -295,7 +297,8 @@ func (c *call) showPlugins(found []listedPlugin, verbose, minimal bool) error {
 		case minimal:
 			lines = append(lines, p.Name)
 		case verbose:
-			lines = append(lines, p.mark()+p.Name, "     Version:     \t"+c.Version, "     Dependencies:\t["+strings.Join(p.Needs, ",")+"]", "     Description: \t"+p.Description)
+			lines = append(lines, p.mark()+p.Name, "     Version:     \t"+c.Version,
+				"     Dependencies:\t["+strings.Join(p.Needs, ",")+"]", "     Description: \t"+p.Description)
 		default:
 			lines = append(lines, p.mark()+fmt.Sprintf("%-*s %s", width, p.Name, c.Version))
 		}

@@ -93,7 +93,8 @@ func (s *pluginState) change(change plugins.Change) (before, after plugins.Statu
 	case s.node == nil, !s.node.IsLocal() && !affectsProtocols:
 		return before, before, nil
 	case !s.node.IsLocal():
-		return before, before, &failure{code: exitUsage, text: "Plugins cannot be enabled or disabled over the HTTP API. Run this command on the node's machine, without --url or WARREN_URL."}
+		return before, before, &failure{code: exitUsage,
+			text: "Plugins cannot be enabled or disabled over the HTTP API. Run this command on the node's machine, without --url or WARREN_URL."}
 	case s.dryRun:
 		fmt.Fprintln(s.Err, "Dry run: would change the plugins of the node at", s.node.Place())
 		return before, before, nil
@@ -102,7 +103,8 @@ func (s *pluginState) change(change plugins.Change) (before, after plugins.Statu
 		return before, after, err
 	}
 	if err := s.unlessHarmless(s.save(change)); err != nil {
-		return before, before, fmt.Errorf("cannot record the plugins in the data directory: %w; run this command as the node's user, or select the directory with --data", err)
+		return before, before, fmt.Errorf("cannot record the plugins in the data directory: %w; "+
+			"run this command as the node's user, or select the directory with --data", err)
 	}
 	return before, after, nil
 }

@@ -24,7 +24,8 @@ func policyCommands() []*command {
 	return []*command{
 		setPolicy("policies", "set_policy", "Sets a policy for the queues or exchanges whose names match a pattern", "Setting policy"),
 		clearPolicy("policies", "clear_policy", "Removes a policy", "Clearing policy"),
-		setPolicy("operator-policies", "set_operator_policy", "Sets an operator policy, which enforces limits that regular policies cannot raise", "Setting operator policy override"),
+		setPolicy("operator-policies", "set_operator_policy",
+			"Sets an operator policy, which enforces limits that regular policies cannot raise", "Setting operator policy override"),
 		matchingPolicies(),
 		clearPolicy("operator-policies", "clear_operator_policy", "Removes an operator policy", "Clearing operator policy"),
 	}

@@ -39,8 +39,9 @@ func queueCommands() []*command {
 			},
 		},
 		{
-			use: "pause_queue [--vhost <vhost>] <queue>", minArgs: 1, maxArgs: 1, section: queues, tools: inCtl, short: "Stops deliveries from a queue until it is resumed; publishing continues",
-			run: func(c *call, args []string) error { return c.changeDeliveries("Pausing", args[0], "pause") },
+			use: "pause_queue [--vhost <vhost>] <queue>", minArgs: 1, maxArgs: 1, section: queues, tools: inCtl,
+			short: "Stops deliveries from a queue until it is resumed; publishing continues",
+			run:   func(c *call, args []string) error { return c.changeDeliveries("Pausing", args[0], "pause") },
 		},
 		{
 			use: "resume_queue [--vhost <vhost>] <queue>", minArgs: 1, maxArgs: 1, section: queues, tools: inCtl, short: "Resumes deliveries from a paused queue",

@@ -34,10 +34,14 @@ type pendingMove struct {
 func rebalanceCommand() *command {
 	var m matching
 	return &command{
-		use: "rebalance < all | classic | quorum | stream > [--vhost-pattern <pattern>] [--queue-pattern <pattern>]", minArgs: 1, maxArgs: 1, section: replication, tools: inQueues,
+		use:     "rebalance < all | classic | quorum | stream > [--vhost-pattern <pattern>] [--queue-pattern <pattern>]",
+		minArgs: 1, maxArgs: 1, section: replication, tools: inQueues,
 		format: "pretty_table", short: "Spreads queue leaders evenly across the nodes", flags: m.flags,
-		long: "The command waits for the leaders to move, then shows how many queues each node leads. The queue type and the patterns select the queues to balance and count. All queues in a queue group share one leader. As a result, the final counts can be uneven, and queues that you did not select can move too.\n\n" +
-			"Rebalancing overrides `transfer_leadership` for the selected queues. The exit code is 75 if leaders are still moving at the timeout, and 69 if a selected queue cannot be assigned to any node.",
+		long: "The command waits for the leaders to move, then shows how many queues each node leads. " +
+			"The queue type and the patterns select the queues to balance and count. All queues in a queue group share one leader. " +
+			"As a result, the final counts can be uneven, and queues that you did not select can move too.\n\n" +
+			"Rebalancing overrides `transfer_leadership` for the selected queues. " +
+			"The exit code is 75 if leaders are still moving at the timeout, and 69 if a selected queue cannot be assigned to any node.",
 		run: func(c *call, args []string) error {
 			if !slices.Contains([]string{"all", "quorum", "stream", "classic"}, args[0]) {
 				return &failure{code: exitUnavailable, text: fmt.Sprintf("type %s is not supported. Try one of all, quorum, stream.", args[0])}

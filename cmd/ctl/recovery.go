@@ -55,9 +55,12 @@ func recoveryCommands() []*command {
 	return []*command{{
 		use: "recover_queues [--force]", section: replication, tools: inCtl | inQueues,
 		short: "Lists or recovers queues that have permanently lost a majority of their replicas",
-		long: "Without --force, the command only lists the affected queue groups and their missing nodes. Try to restart those nodes first: once a majority of replicas is running, the queues recover automatically and lose nothing.\n\n" +
-			"With --force, each group continues from the surviving replica that has the longest log. Messages stored only on the missing nodes are lost, and some other messages may be delivered again.\n\n" +
-			"If a missing node returns, it discards its replicas of these queues. Do not let it run partitioned from the cluster: messages published to it would be lost.",
+		long: "Without --force, the command only lists the affected queue groups and their missing nodes. Try to restart those nodes first: " +
+			"once a majority of replicas is running, the queues recover automatically and lose nothing.\n\n" +
+			"With --force, each group continues from the surviving replica that has the longest log. " +
+			"Messages stored only on the missing nodes are lost, and some other messages may be delivered again.\n\n" +
+			"If a missing node returns, it discards its replicas of these queues. " +
+			"Do not let it run partitioned from the cluster: messages published to it would be lost.",
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVar(&force, "force", false, "recover the queues from their surviving replicas, which can lose messages")
 		},
@@ -65,8 +68,10 @@ func recoveryCommands() []*command {
 	}, {
 		use: "force_standalone_khepri_boot", section: clustering, tools: inCtl,
 		short: "Turns the node into a single-node cluster after a majority of nodes is permanently lost",
-		long: "A cluster that has lost its majority cannot accept changes. Run this command on the surviving node with the most recent data, and on no other node. The node exits. When you start it again, " +
-			"it forms a single-node cluster with the definitions and messages that it has. Data stored only on other nodes is lost.\n\nThe new cluster rejects the other nodes until you empty their data directories. " +
+		long: "A cluster that has lost its majority cannot accept changes. " +
+			"Run this command on the surviving node with the most recent data, and on no other node. The node exits. When you start it again, " +
+			"it forms a single-node cluster with the definitions and messages that it has. " +
+			"Data stored only on other nodes is lost.\n\nThe new cluster rejects the other nodes until you empty their data directories. " +
 			"They then join as new nodes. Never start them with their old data: a majority of them would continue as the old cluster.",
 		run: func(c *call, _ []string) error {
 			name, err := c.nodeName()
@@ -76,7 +81,8 @@ func recoveryCommands() []*command {
 			c.banner("Converting node %s to a single-node cluster ...", name)
 			err = c.node.Post(c.ctx, "/standalone", nil, nil)
 			if r, ok := errors.AsType[*control.Refusal](err); ok && r.Code == http.StatusConflict {
-				return &failure{code: exitUnavailable, text: "The cluster still has a majority of its nodes, so this command is not needed. Use forget_cluster_node to remove lost nodes, and recover_queues to recover queues that have lost their majority."}
+				return &failure{code: exitUnavailable, text: "The cluster still has a majority of its nodes, so this command is not needed. " +
+					"Use forget_cluster_node to remove lost nodes, and recover_queues to recover queues that have lost their majority."}
 			}
 			if err != nil {
 				return err

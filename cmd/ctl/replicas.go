@@ -15,7 +15,8 @@ import (
 
 // statusColumns returns the columns of quorum_status.
 func statusColumns() []string {
-	return []string{"Node Name", "Raft State", "Membership", "Last Log Index", "Last Written", "Last Applied", "Commit Index", "Snapshot Index", "Term", "Machine Version"}
+	return []string{"Node Name", "Raft State", "Membership", "Last Log Index", "Last Written",
+		"Last Applied", "Commit Index", "Snapshot Index", "Term", "Machine Version"}
 }
 
 // groupsShared appears in the help of every command that changes replicas.
@@ -26,10 +27,14 @@ func replicaCommands() []*command {
 	return []*command{
 		quorumStatus("quorum_status [--vhost <vhost>] <queue>", inQueues, "Shows the Raft state and log position of each replica of a queue"),
 		quorumStatus("stream_status [--vhost <vhost>] [--tracking] <stream>", inStreams, "Shows the Raft state and log position of each replica of a stream"),
-		changeReplica("add_member [--vhost <vhost>] <queue> <node> [--membership <promotable|voter>]", inQueues, http.MethodPost, "replicas/add", "Adds a replica of a queue on a node", "Adding a replica for queue %s on node %s..."),
-		changeReplica("add_replica [--vhost <vhost>] <stream> <node>", inStreams, http.MethodPost, "replicas/add", "Adds a replica of a stream on a node", "Adding a replica for queue %s on node %s..."),
-		changeReplica("delete_member [--vhost <vhost>] <queue> <node>", inQueues, http.MethodDelete, "replicas/delete", "Removes a queue's replica from a node", "Removing a replica of queue %s on node %s..."),
-		changeReplica("delete_replica [--vhost <vhost>] <queue> <node>", inStreams, http.MethodDelete, "replicas/delete", "Removes a stream's replica from a node", "Removing a replica of queue %s on node %s..."),
+		changeReplica("add_member [--vhost <vhost>] <queue> <node> [--membership <promotable|voter>]", inQueues, http.MethodPost,
+			"replicas/add", "Adds a replica of a queue on a node", "Adding a replica for queue %s on node %s..."),
+		changeReplica("add_replica [--vhost <vhost>] <stream> <node>", inStreams, http.MethodPost, "replicas/add",
+			"Adds a replica of a stream on a node", "Adding a replica for queue %s on node %s..."),
+		changeReplica("delete_member [--vhost <vhost>] <queue> <node>", inQueues, http.MethodDelete, "replicas/delete",
+			"Removes a queue's replica from a node", "Removing a replica of queue %s on node %s..."),
+		changeReplica("delete_replica [--vhost <vhost>] <queue> <node>", inStreams, http.MethodDelete, "replicas/delete",
+			"Removes a stream's replica from a node", "Removing a replica of queue %s on node %s..."),
 		transferLeadership(),
 		growCommand(), growToCountCommand(), shrinkCommand(), rebalanceCommand(),
 		{
@@ -108,7 +113,8 @@ func changeReplica(use string, of programs, method, path, short, banner string) 
 }
 
 func transferLeadership() *command {
-	cmd := changeReplica("transfer_leadership [--vhost <vhost>] [--group] <queue> <node>", inQueues|inStreams, http.MethodPut, "leader", "Moves a queue's leader to a node", "Transferring leadership of queue %s to node %s...")
+	cmd := changeReplica("transfer_leadership [--vhost <vhost>] [--group] <queue> <node>", inQueues|inStreams, http.MethodPut,
+		"leader", "Moves a queue's leader to a node", "Transferring leadership of queue %s to node %s...")
 	cmd.long = "The node remains the preferred leader until the next `rebalance`, even if it leads more queues than other nodes. " + groupsShared
 	ofQueue, group := cmd.run, false
 	cmd.flags = func(f *pflag.FlagSet) {
@@ -164,7 +170,8 @@ func growing(use string, of programs, short string, begin func(c *call, to, stra
 	return &command{
 		use:     use + " <all | even> [--vhost-pattern <pattern>] [--queue-pattern <pattern>] [--membership <promotable|voter>]",
 		minArgs: 2, maxArgs: 2, section: replication, tools: of, short: short,
-		long: "The strategy `all` grows every matching queue. The strategy `even` adds one replica to each matching queue that has an even number of replicas.\n\n" + groupsShared,
+		long: "The strategy `all` grows every matching queue. " +
+			"The strategy `even` adds one replica to each matching queue that has an even number of replicas.\n\n" + groupsShared,
 		flags: func(f *pflag.FlagSet) {
 			m.flags(f)
 			f.String("membership", "promotable", "ignored; a new replica becomes a voter once it has caught up")
@@ -186,7 +193,8 @@ func growing(use string, of programs, short string, begin func(c *call, to, stra
 
 func shrinkCommand() *command {
 	return &command{
-		use: "shrink <node> [--errors-only]", minArgs: 1, maxArgs: 1, section: replication, tools: inQueues | inStreams, short: "Removes all queue replicas from a node", long: groupsShared,
+		use: "shrink <node> [--errors-only]", minArgs: 1, maxArgs: 1, section: replication, tools: inQueues | inStreams,
+		short: "Removes all queue replicas from a node", long: groupsShared,
 		flags: func(f *pflag.FlagSet) {
 			f.Bool("errors-only", false, "ignored; the operation succeeds or fails as a whole")
 		},

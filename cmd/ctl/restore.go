@@ -22,7 +22,8 @@ func restoreCommand() *command {
 	var opts restore.Options
 	var tempDir string
 	return &command{
-		use: `restore <file_path | "-"> [--vhost <vhost> [--queue <queue>]] [--overwrite] [--keep-definitions] [--accept-loss] [--temp-dir <directory>]`, minArgs: 1, maxArgs: 1,
+		use:     `restore <file_path | "-"> [--vhost <vhost> [--queue <queue>]] [--overwrite] [--keep-definitions] [--accept-loss] [--temp-dir <directory>]`,
+		minArgs: 1, maxArgs: 1,
 		section: definitions, tools: inCtl, defaultTimeout: year,
 		short: "Restores definitions and messages from a backup (- for standard input)",
 		long: "Restores everything in the backup, or only the virtual host given with --vhost, or only one of its queues. " +
@@ -211,7 +212,8 @@ func restoreSummary(r *restore.Result, dryRun bool) string {
 		text += fmt.Sprintf("\n%s %d existing queue(s) and exchange(s).", replaced, r.Replaced)
 	}
 	if r.Skipped > 0 {
-		text += fmt.Sprintf("\nThese totals include %d queue(s) that an earlier run restored from this backup. This run added no messages to them; --overwrite restores them again.", r.Skipped)
+		text += fmt.Sprintf("\nThese totals include %d queue(s) that an earlier run restored from this backup. "+
+			"This run added no messages to them; --overwrite restores them again.", r.Skipped)
 	}
 	return text
 }

@@ -47,7 +47,8 @@ func settingCommands() []*command {
 			},
 		}),
 		{
-			use: "enable_feature_flag [--opt-in] <all | feature_flag>", minArgs: 1, maxArgs: 1, section: featureFlags, tools: inCtl, short: "Checks that a feature flag is supported (all supported flags are always enabled)",
+			use: "enable_feature_flag [--opt-in] <all | feature_flag>", minArgs: 1, maxArgs: 1, section: featureFlags, tools: inCtl,
+			short: "Checks that a feature flag is supported (all supported flags are always enabled)",
 			flags: func(f *pflag.FlagSet) {
 				f.BoolP("opt-in", "o", false, "ignored; there are no experimental feature flags")
 				f.BoolP("experimental", "e", false, "ignored; there are no experimental feature flags")

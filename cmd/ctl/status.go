@@ -31,7 +31,8 @@ type overview struct {
 func statusCommand() *command {
 	unit := "gb"
 	return &command{
-		use: "status [--unit <unit>]", section: observability, tools: inBoth, format: "string", short: "Shows the node's status, including its version, alarms, memory, disk space and listeners",
+		use: "status [--unit <unit>]", section: observability, tools: inBoth, format: "string",
+		short: "Shows the node's status, including its version, alarms, memory, disk space and listeners",
 		flags: func(f *pflag.FlagSet) {
 			f.StringVar(&unit, "unit", unit, "unit for sizes: bytes, kb, kib, mb, mib, gb, gib, tb or tib")
 		},
@@ -112,7 +113,8 @@ func (s *nodeStatus) own() (list []listener) {
 func (s *nodeStatus) text(unit string) string {
 	var b strings.Builder
 	n := s.node
-	fmt.Fprintf(&b, "Runtime\n\nOS PID: %s\nOS: %s\nUptime (seconds): %d\nIs under maintenance?: %v\nProduct name: %s\nProduct version: %s\nRabbitMQ version: %s\nNode name: %s\n",
+	fmt.Fprintf(&b, "Runtime\n\nOS PID: %s\nOS: %s\nUptime (seconds): %d\nIs under maintenance?: "+
+		"%v\nProduct name: %s\nProduct version: %s\nRabbitMQ version: %s\nNode name: %s\n",
 		n.OSPid, osName(n.OS), n.Uptime/1000, n.BeingDrained, s.ProductName, s.ProductVersion, s.RabbitMQ, n.Name)
 	if s.control != nil {
 		fmt.Fprintf(&b, "Cluster level: %d (this node supports up to %d)\n", s.control.Level, s.control.Known)

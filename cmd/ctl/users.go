@@ -26,7 +26,8 @@ func userCommands() []*command {
 			short: "Creates a user with no permissions",
 			long:  "If you omit the password, it is read from standard input.",
 			flags: func(f *pflag.FlagSet) {
-				f.BoolVar(&hashed, "pre-hashed-password", false, "treat the password as a Base64 hash from hash_password; the algorithm must match the node's password_hashing_module")
+				f.BoolVar(&hashed, "pre-hashed-password", false,
+					"treat the password as a Base64 hash from hash_password; the algorithm must match the node's password_hashing_module")
 			},
 			run: func(c *call, args []string) error { return c.addUser(args, hashed) },
 		},

@@ -29,7 +29,8 @@ func (m *vhostMetadata) flags(f *pflag.FlagSet) {
 // given returns a request body with only the flags that were set.
 func (m *vhostMetadata) given(c *call) (map[string]any, error) {
 	v := map[string]any{}
-	for flag, value := range map[string]any{"description": m.description, "tags": m.tags, "default-queue-type": m.queueType, "protected-from-deletion": m.protected} {
+	for flag, value := range map[string]any{"description": m.description, "tags": m.tags,
+		"default-queue-type": m.queueType, "protected-from-deletion": m.protected} {
 		if c.changed(flag) {
 			v[strings.ReplaceAll(flag, "-", "_")] = value
 		}
@@ -60,7 +61,8 @@ func vhostCommands() []*command {
 			},
 		},
 		{
-			use:     "update_vhost_metadata <vhost> [--description=<description>] [--tags=\"<tag1>,<tag2>,<...>\"] [--default-queue-type=<quorum|classic|stream>] [--protected-from-deletion=<true|false>]",
+			use: "update_vhost_metadata <vhost> [--description=<description>] [--tags=\"<tag1>,<tag2>,<...>\"] " +
+				"[--default-queue-type=<quorum|classic|stream>] [--protected-from-deletion=<true|false>]",
 			minArgs: 1, maxArgs: 1, section: vhosts, tools: inCtl, short: "Updates a virtual host's description, tags, default queue type or deletion protection",
 			flags: func(f *pflag.FlagSet) {
 				updated.flags(f)

@@ -115,7 +115,8 @@ func (d *Dir) start(name string) error {
 	}
 	switch {
 	case d.id.Format > format:
-		return fmt.Errorf("data directory %s was written by a newer version of Warren (format %d; this version supports format %d); upgrade Warren", d.path, d.id.Format, format)
+		return fmt.Errorf("data directory %s was written by a newer version of Warren (format %d; this version supports format %d); upgrade Warren",
+			d.path, d.id.Format, format)
 	case d.id.Format < 1 || len(d.id.Incarnation) != 16:
 		return fmt.Errorf("data directory %s: node.json is not a valid Warren node identity file", d.path)
 	case d.id.Name != name:

@@ -34,7 +34,8 @@ func (s *Stores) openHardState() (err error) {
 		if e = errors.Join(e, e2); e != nil || ((alone || !complete) && s.Log.Damaged() != nil) {
 			return errors.Join(err, e)
 		}
-		s.Logger.Error("Raft state of the queue groups (groups.db) is corrupt; resynchronizing this node's replicas from other nodes. Groups with no other replica keep their local data", "error", err)
+		s.Logger.Error("Raft state of the queue groups (groups.db) is corrupt; resynchronizing this node's replicas from other nodes. "+
+			"Groups with no other replica keep their local data", "error", err)
 		if err = s.recreateHardState(path); err == nil {
 			s.HardState, err = s.OpenHardState(path)
 		}

@@ -52,7 +52,8 @@ func UpdateSeeds(saved []Seed, others map[string]string) (seeds []Seed) {
 	for _, s := range saved {
 		address, member := others[s.Node]
 		_, err := netip.ParseAddrPort(s.Address)
-		if named := err != nil; (member && (named || address == "")) || (s.Node == "" && len(others) > 0) {
+		useful := err != nil || address == "" // a host name, or the only known address
+		if (member && useful) || (s.Node == "" && len(others) > 0) {
 			seeds = append(seeds, s)
 		}
 	}

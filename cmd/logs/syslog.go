@@ -30,7 +30,8 @@ type Syslog struct {
 type Facility int
 
 // facilities holds RabbitMQ's facility names, indexed by code.
-var facilities = strings.Fields("kern user mail daemon auth syslog lpr news uucp cron authpriv ftp ntp audit alert clock local0 local1 local2 local3 local4 local5 local6 local7")
+var facilities = strings.Fields("kern user mail daemon auth syslog lpr news uucp cron authpriv ftp " +
+	"ntp audit alert clock local0 local1 local2 local3 local4 local5 local6 local7")
 
 // ParseFacility parses a facility name.
 func ParseFacility(name string) (Facility, error) {

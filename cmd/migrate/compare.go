@@ -47,7 +47,8 @@ type QueueResult struct {
 
 // OK reports whether everything was imported and moved, and the counts match.
 func (r *Result) OK() bool {
-	return len(r.NotImported) == 0 && r.Remaining == 0 && len(r.Delayed) == 0 && !slices.ContainsFunc(r.Queues, func(q QueueResult) bool { return q.Status != Complete })
+	return len(r.NotImported) == 0 && r.Remaining == 0 && len(r.Delayed) == 0 &&
+		!slices.ContainsFunc(r.Queues, func(q QueueResult) bool { return q.Status != Complete })
 }
 
 // compare counts in the order in which messages travel: delayed, then unacknowledged or pending, then ready.

@@ -50,7 +50,8 @@ func (m *Migration) planDelayedMessages(ctx context.Context) error {
 		if d.Note == "" {
 			object += fmt.Sprintf(" (%d now)", d.Messages)
 		}
-		m.Plan.add(NotMoved, object, "delayed messages cannot be read before they are due; keep the source running until they have reached their queues, and migrate again")
+		m.Plan.add(NotMoved, object, "delayed messages cannot be read before they are due; "+
+			"keep the source running until they have reached their queues, and migrate again")
 	}
 	return err
 }

@@ -57,7 +57,8 @@ func (m *Migration) describeDefinitions(imported file, after *topology.Topology)
 			continue
 		}
 		if m.source.olderThan(4, 0) && s.DeliveryLimit.N == defaultDeliveryLimit {
-			m.Plan.add(Differs, object, "has a delivery limit of 20 in Warren, and RabbitMQ 3 has none by default; add a dead-letter exchange, or set delivery-limit to -1")
+			m.Plan.add(Differs, object,
+				"has a delivery limit of 20 in Warren, and RabbitMQ 3 has none by default; add a dead-letter exchange, or set delivery-limit to -1")
 		}
 		if m.source.olderThan(4, 3) {
 			m.Plan.add(Differs, object, "basic.nack with requeue does not count toward the delivery limit by default; "+
@@ -96,7 +97,8 @@ func (m *Migration) describeLink(e spec.Object) {
 	case value["src-exchange"] != nil || forward.IsExchangeAddress(value.String("src-address")):
 		add("is imported paused; first run resume_shovel, then " + overlap)
 	default:
-		add("is imported paused; stop it at the source, then run resume_shovel; if it reads a stream, set its x-stream-offset first, because its position is not migrated")
+		add("is imported paused; stop it at the source, then run resume_shovel; " +
+			"if it reads a stream, set its x-stream-offset first, because its position is not migrated")
 	}
 }
 
@@ -198,14 +200,16 @@ func (m *Migration) describeQueue(j *job, existing listedQueue) {
 	add(Differs, m.conversion(j) != "", m.conversion(j))
 	add(Differs, m.readsTwice(j) && q.Type == "quorum" && !m.source.isWarren(), "its requeued messages can change their order after repeated interruptions, "+
 		"or if the source cannot convert one of them to AMQP 1.0, such as one with a decimal header; --no-amqp10 avoids that")
-	add(Differs, j.raise != nil, "gets an operator policy or a policy "+temporaryPrefix+"* at the source until it is empty, which raises its delivery limit so that no requeue drops a message")
+	add(Differs, j.raise != nil, "gets an operator policy or a policy "+temporaryPrefix+"* at the source until it is empty, "+
+		"which raises its delivery limit so that no requeue drops a message")
 	add(Differs, m.sourceDeliveryLimit(j) >= 0 && (!m.source.olderThan(4, 0) || j.atSource.DeliveryLimit.N != defaultDeliveryLimit),
 		"has a delivery limit that this command cannot raise; a message at that limit is saved beside the state file until Warren confirms it, "+
 			"but the source drops or dead-letters it if the connection ends before it is saved; if a policy sets the limit, change it to -1 first")
 	add(Differs, !j.isStream(), "moved messages lose their redelivered flag, delivery count and BCC keys, and their expiration starts over")
 	add(Differs, true, "the name of a message's exchange moves to the header "+exchangeHeader+
 		", and AMQP 1.0 consumers may find its dead-letter history in x-death instead of x-opt-deaths, and the former TTL of a dead letter only there")
-	add(Differs, j.isStream(), "is a stream, so its messages are copied and stay at the source; offsets and arrival times start over, and stored consumer offsets are not migrated")
+	add(Differs, j.isStream(), "is a stream, so its messages are copied and stay at the source; "+
+		"offsets and arrival times start over, and stored consumer offsets are not migrated")
 	add(Differs, s.MessageTTL.Set, "has a message TTL, which starts over for each moved message")
 	add(Differs, s.Expires.Set, "expires when it is unused, together with the moved messages; connect its consumers to Warren in time")
 	if q.Messages == 0 {
@@ -215,7 +219,8 @@ func (m *Migration) describeQueue(j *job, existing listedQueue) {
 	add(NotMoved, !j.isStream() && m.risksDeliveryLimit(j), deliveryLimitProblem)
 	add(NotMoved, !s.Stream && (exceeds(s.MaxLength, q.Messages+existing.Messages) || exceeds(s.MaxLengthBytes, q.ReadyBytes+existing.ReadyBytes)),
 		"its messages exceed its length limit in Warren; those that do not fit stay at the source")
-	add(Differs, j.isStream() && existing.Messages > 0 && !m.Plan.Resumed, "is not empty in Warren; messages that were copied with another state file are copied again")
+	add(Differs, j.isStream() && existing.Messages > 0 && !m.Plan.Resumed,
+		"is not empty in Warren; messages that were copied with another state file are copied again")
 	add(Differs, !j.isStream() && existing.Messages > 0, "already has messages in Warren; moved messages are queued behind them")
 }
 

@@ -30,7 +30,9 @@ func scriptedSource(t *testing.T, polls ...poll) *broker {
 		}
 		if status, err := strconv.Atoi(body); err == nil {
 			w.WriteHeader(status)
-		} else if fmt.Fprint(w, body); body == "" {
+		} else if body != "" {
+			fmt.Fprint(w, body)
+		} else {
 			t.Errorf("unexpected request for %s", r.URL)
 		}
 	}))

@@ -315,7 +315,8 @@ func (v *mover) admit(j *job, m *forward.Message) error {
 	size := int64(len(m.Body))
 	switch {
 	case uint64(size) > v.maxMessageSize:
-		return fmt.Errorf("its next message has %d bytes, and Warren's max_message_size is %d; raise the limit or remove the message, and migrate again", size, v.maxMessageSize)
+		return fmt.Errorf("its next message has %d bytes, and Warren's max_message_size is %d; raise the limit or remove the message, and migrate again",
+			size, v.maxMessageSize)
 	case size > *j.freeBytes:
 		return errFull
 	}

@@ -211,7 +211,8 @@ func (m *Migration) checkAccess(ctx context.Context, vhost string) (func(queue s
 	}
 	defer conn.Close() // nothing was sent that a failure could lose
 	if name := conn.ClusterName(); name != m.source.overview.ClusterName {
-		return nil, fmt.Errorf("%s belongs to cluster %q, but the source is cluster %q; set the source's AMQP address with --from-amqp", m.source.uri, name, m.source.overview.ClusterName)
+		return nil, fmt.Errorf("%s belongs to cluster %q, but the source is cluster %q; set the source's AMQP address with --from-amqp",
+			m.source.uri, name, m.source.overview.ClusterName)
 	}
 	readable, err := pattern.Compile(cmp.Or(granted.String("read"), "^$"))
 	return func(queue string) string {

@@ -12,7 +12,8 @@ import (
 
 // sourceDeliveryLimit returns the limit that the migration's requeues count toward, or a negative number.
 func (m *Migration) sourceDeliveryLimit(j *job) int64 {
-	if j.listed.Type != "quorum" || j.raise != nil || !j.atSource.DeliveryLimit.Set || (m.source.isWarren() && m.source.level >= level.Fourth) {
+	limited := j.listed.Type == "quorum" && j.raise == nil && j.atSource.DeliveryLimit.Set
+	if !limited || (m.source.isWarren() && m.source.level >= level.Fourth) {
 		return -1
 	}
 	return j.atSource.DeliveryLimit.N

@@ -128,7 +128,8 @@ func (g *getter) Receive(ctx context.Context) ([]forward.Message, error) {
 			return nil, err
 		}
 		if ok {
-			return []forward.Message{{Tag: d.Tag, Exchange: d.Exchange, RoutingKey: d.RoutingKey, Redelivered: d.Redelivered, Properties: d.Properties, Body: d.Body}}, nil
+			return []forward.Message{{Tag: d.Tag, Exchange: d.Exchange, RoutingKey: d.RoutingKey,
+				Redelivered: d.Redelivered, Properties: d.Properties, Body: d.Body}}, nil
 		}
 		<-g.held
 		select {

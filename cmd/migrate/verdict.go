@@ -108,7 +108,8 @@ func (j *job) checkGaps(q *QueueResult) {
 	note := fmt.Sprintf("the source did not deliver %d of its offsets", gaps)
 	if gaps > j.AcceptedGaps && !j.acceptMissing {
 		q.Remaining += gaps
-		q.add(Incomplete, note+", which are compressed messages that only a stream client can read, stored consumer offsets, or messages that retention removed"+acceptRemedy)
+		q.add(Incomplete, note+", which are compressed messages that only a stream client can read, "+
+			"stored consumer offsets, or messages that retention removed"+acceptRemedy)
 	} else if gaps > 0 {
 		q.add(Complete, note)
 	}

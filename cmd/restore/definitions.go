@@ -174,7 +174,8 @@ type scope struct{ vhost, queue string }
 
 // has reports whether a queue or an exchange is in the scope.
 func (s scope) has(n restore.Name) bool {
-	return s.vhost == "" || (n.VHost == s.vhost && (s.queue == "" || (n.Name == s.queue && !n.Exchange)))
+	queueMatches := s.queue == "" || (n.Name == s.queue && !n.Exchange)
+	return s.vhost == "" || (n.VHost == s.vhost && queueMatches)
 }
 
 // withAutoDeleted adds the auto-delete exchanges that may disappear when the given queues and exchanges are deleted.

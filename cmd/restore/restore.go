@@ -154,7 +154,8 @@ func (r *run) plan(ctx context.Context) (plan, error) {
 	if err != nil {
 		return plan{}, err
 	}
-	c := cluster{queues: r.status, defaultUser: report.DefaultUser, defaultVHost: report.DefaultVHost, maxImportBytes: report.MaxImportBytes, limits: report.Limits}
+	c := cluster{queues: r.status, defaultUser: report.DefaultUser, defaultVHost: report.DefaultVHost,
+		maxImportBytes: report.MaxImportBytes, limits: report.Limits}
 	text, err := r.node.Exchange(ctx, http.MethodGet, control.Path("definitions")+"?exact=true", nil, nil)
 	if err != nil {
 		return plan{}, err

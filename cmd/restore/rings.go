@@ -41,7 +41,8 @@ func (p *planner) planRings() {
 func (p *planner) planRing(r ring) []definition {
 	added := without(r.planned, r.live)
 	grown := len(without(r.live, r.saved))+r.liveExclusive > 0
-	if grown && len(added) > 0 && !p.permits(fmt.Sprintf("%d binding(s) of %v would take messages from queues that were bound after the backup", len(added), r.name), true) {
+	if grown && len(added) > 0 &&
+		!p.permits(fmt.Sprintf("%d binding(s) of %v would take messages from queues that were bound after the backup", len(added), r.name), true) {
 		r.planned, added = without(r.planned, added), nil
 	}
 	inUse := slices.ContainsFunc(r.live, func(d definition) bool { _, to := d.ends(); return !p.targets[to] })

@@ -13,7 +13,8 @@ import (
 )
 
 // Format1Warning says what a backup in the first format lacks.
-const Format1Warning = "the backup has format 1, which clusters below level 4 write; it has no deduplication windows, unfinished MQTT QoS 2 exchanges or shovel progress"
+const Format1Warning = "the backup has format 1, which clusters below level 4 write; " +
+	"it has no deduplication windows, unfinished MQTT QoS 2 exchanges or shovel progress"
 
 // checkFormat finds out whether the node can restore the backup, before a request has fields that it may not know.
 func (r *run) checkFormat(ctx context.Context) error {

@@ -19,7 +19,8 @@ var version string
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	tool := ctl.Tool{Program: strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe"), Version: buildinfo.Version(version), In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
+	tool := ctl.Tool{Program: strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe"),
+		Version: buildinfo.Version(version), In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
 	code := tool.Run(ctx, os.Args[1:])
 	stop()
 	os.Exit(code)

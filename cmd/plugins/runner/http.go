@@ -53,7 +53,8 @@ func (r *Runner) endpoint(m Mount) http.Handler {
 	defer r.mu.Unlock()
 	switch s := r.state.plugins[m.Plugin]; {
 	case s == nil && r.state.failures[m.Plugin] == nil:
-		return refusal(http.StatusNotFound, fmt.Sprintf("%s is not enabled on this node; run \"rabbitmq-plugins enable %[1]s\", or add it to enabled_plugins", m.Plugin))
+		return refusal(http.StatusNotFound,
+			fmt.Sprintf("%s is not enabled on this node; run \"rabbitmq-plugins enable %[1]s\", or add it to enabled_plugins", m.Plugin))
 	case !r.serving || r.suspended:
 		return refusal(http.StatusServiceUnavailable, "this node does not accept clients at the moment; connect to another node or try again later")
 	case s == nil || s.mounted[m.Path] == nil:
