@@ -93,7 +93,7 @@ func TestConnectionsAreSpread(t *testing.T) {
 	}
 }
 
-func TestANodeThatIsGoneIsLeftOut(t *testing.T) {
+func TestUnreachableNodeIsSkipped(t *testing.T) {
 	gone := listen(t)
 	gone.Close()
 	address := balancer(t, gone, echo(t, "b"))
@@ -104,7 +104,7 @@ func TestANodeThatIsGoneIsLeftOut(t *testing.T) {
 	}
 }
 
-func TestTheEndOfOneDirectionLeavesTheOther(t *testing.T) {
+func TestHalfCloseKeepsTheOtherDirectionOpen(t *testing.T) {
 	c, _ := connect(t, balancer(t, echo(t, "a")))
 	if _, err := io.WriteString(c, "last words"); err != nil {
 		t.Fatal(err)
@@ -117,7 +117,7 @@ func TestTheEndOfOneDirectionLeavesTheOther(t *testing.T) {
 	}
 }
 
-func TestWithoutNodesThereIsNothingToBalance(t *testing.T) {
+func TestBalancerRequiresNodes(t *testing.T) {
 	if _, err := New(Config{}); err == nil {
 		t.Error("a balancer of no nodes was made")
 	}

@@ -40,7 +40,7 @@ func TestACommentEndsAtACarriageReturn(t *testing.T) {
 	}
 }
 
-func TestWrongLinesAreNamed(t *testing.T) {
+func TestInvalidLinesAreReported(t *testing.T) {
 	for text, want := range map[string]string{
 		"\n\nheartbeat":        `f:3: "heartbeat" is not a valid setting; use the form key = value`,
 		"a = 1\nb =":           "f:2: b has no value; use '' for an empty value",
@@ -103,7 +103,7 @@ func TestLaterFilesWin(t *testing.T) {
 	}
 }
 
-func TestValuesReferToOthers(t *testing.T) {
+func TestReferencesInValuesAreExpanded(t *testing.T) {
 	d := disk{map[string]string{"/f": "a = $(NAME)-$( b )\nb = x$(c)\nc = y\nd = $(<secret)\ne = $(", "/secret": " s#\n"}, map[string]string{"NAME": "$(b)", "c": "z"}}
 	got, err := Merge([]string{"/f"}, d.sources())
 	if err != nil {
@@ -116,7 +116,7 @@ func TestValuesReferToOthers(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeMergedIsSaid(t *testing.T) {
+func TestMergeErrorsAreReported(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
 		"a name that is nowhere": {"a = 1\nb = $(NOWHERE)", "/f:2: b: $(NOWHERE) is undefined; set an environment variable or a key with that name"},
 		"a circle":               {"a = $(b)\nb = $(a)", "/f:1: a: $(...) references form a cycle or are nested too deeply"},

@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 )
 
-func TestDefinitionsComeFromFilesFoldersAndAddresses(t *testing.T) {
+func TestDefinitionsLoadFromFilesDirectoriesAndURLs(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/d.json" {
 			http.NotFound(w, r)
@@ -51,7 +51,7 @@ func TestDefinitionsComeFromFilesFoldersAndAddresses(t *testing.T) {
 }
 
 // Definitions grant access, so the server's certificate is verified unless verification is turned off.
-func TestDefinitionsComeFromAServerThatIsTrusted(t *testing.T) {
+func TestDefinitionsServerCertificateIsVerified(t *testing.T) {
 	ca, dir := tlstest.NewCA(t), t.TempDir()
 	files := tlsfiles.Files{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem"), CA: filepath.Join(dir, "ca.pem"), ClientCerts: tlsfiles.RequireClientCerts}
 	ca.Write(t, files, "definitions", time.Now())

@@ -11,7 +11,7 @@ const (
 	passphrase       = "config_entry_decoder.passphrase = pass"
 )
 
-func TestThePassphraseIsToldAsAnySecretIs(t *testing.T) {
+func TestPassphraseIsConfiguredLikeOtherSecrets(t *testing.T) {
 	const variable, flag = "WARREN_CONFIG_ENTRY_DECODER_PASSPHRASE", "--config-entry-decoder-passphrase"
 	for _, c := range []struct {
 		name, line  string
@@ -33,7 +33,7 @@ func TestThePassphraseIsToldAsAnySecretIs(t *testing.T) {
 	}
 }
 
-func TestCipherHashAndIterationsCanBeTold(t *testing.T) {
+func TestCipherHashAndIterationsAreConfigurable(t *testing.T) {
 	s, err := with(
 		"secret = encrypted:HeZb/8SCzbCLKaS6KsZ0VUC/7ErMBIrYA+QsKyQz+MZHhAwpBChU2U5Yin1JbE8wWR6Ern7/6fG5wEbQd+j41/K7si1Ta2XJzZUWSyJYZTY=",
 		"config_entry_decoder.passphrase = open sesame", "config_entry_decoder.cipher = aes_256_cbc",
@@ -43,7 +43,7 @@ func TestCipherHashAndIterationsCanBeTold(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeDecryptedIsRefusedOnceWithItsLine(t *testing.T) {
+func TestDecryptionErrorIsReportedOnceWithItsLine(t *testing.T) {
 	for _, c := range []struct{ first, second, want string }{
 		{"", "heartbeat = " + encryptedBunnies, "heartbeat cannot be decrypted: no passphrase is set"},
 		{passphrase + "x", "default_pass = " + encryptedBunnies, "default_pass cannot be decrypted: the passphrase, cipher, hash or iteration count is wrong"},
@@ -65,7 +65,7 @@ func TestAKeyWithoutEffectNeedsNoPassphrase(t *testing.T) {
 	}
 }
 
-func TestWhatWasEncryptedIsNotShown(t *testing.T) {
+func TestDecryptedValuesAreMasked(t *testing.T) {
 	for _, key := range []string{"default_pass", "default_user", "default_users.app.password", "name"} {
 		s, err := with(passphrase, key+" = "+encryptedBunnies).load()
 		if err != nil {
@@ -79,7 +79,7 @@ func TestWhatWasEncryptedIsNotShown(t *testing.T) {
 	}
 }
 
-func TestTheDataFolderIsFoundWithoutThePassphrase(t *testing.T) {
+func TestDataDirectoryIsFoundWithoutThePassphrase(t *testing.T) {
 	if s, err := with("name = n1", "default_pass = "+encryptedBunnies).load(); err == nil || s.Node.DataDir != "data/n1" {
 		t.Errorf("got %q, %v; want data/n1 and an error", s.Node.DataDir, err)
 	}

@@ -74,7 +74,7 @@ func with(lines ...string) machine {
 	return machine{files: map[string]string{"/etc/rabbitmq/rabbitmq.conf": strings.Join(lines, "\n")}}
 }
 
-func TestFlagsWinOverTheEnvironmentThatOverFilesAndThoseOverDefaults(t *testing.T) {
+func TestPrecedenceOfFlagsEnvironmentFilesAndDefaults(t *testing.T) {
 	m := machine{
 		environment: map[string]string{"WARREN_NAME": "variable", "WARREN_HEARTBEAT": "2", "RABBITMQ_NODENAME": "rabbit@old", "RABBITMQ_NODE_PORT": "3", "WARREN_LISTEN": ":1", "WARREN_SEEDS": "a:1, b:2,"},
 		files:       map[string]string{"/etc/warren/warren.conf": "heartbeat = 3\nname = file\nframe_max = 8192\nlisteners.tcp.default = 4"},
@@ -136,7 +136,7 @@ func TestSecretsComeFromFiles(t *testing.T) {
 	}
 }
 
-func TestRabbitMQsFilesMeanTheSame(t *testing.T) {
+func TestRabbitMQConfigKeysKeepTheirMeaning(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		lines []string
@@ -304,7 +304,7 @@ func TestRabbitMQsFilesMeanTheSame(t *testing.T) {
 	}
 }
 
-func TestWhatIsWrongIsNamedWithItsPlace(t *testing.T) {
+func TestConfigErrorsNameTheirSource(t *testing.T) {
 	const file = "/etc/rabbitmq/rabbitmq.conf"
 	for _, c := range []struct {
 		m     machine
@@ -460,7 +460,7 @@ func TestTokensOfSeveralProviders(t *testing.T) {
 	}
 }
 
-func TestWhatHasNoMeaningHereIsWarnedOf(t *testing.T) {
+func TestKeysWithoutEffectCauseAWarning(t *testing.T) {
 	s, err := with("raft.wal_max_size_bytes = 1", "heartbeat = 1", "nonsense = 1", "log.connection.level = debug", "log.mirroring.level = debug",
 		"management.disable_stats = true", "password_hashing_module = rabbit_password_hashing_md5", "ranch_connection_max = 5").load("--lenient-config")
 	want := []string{
@@ -504,7 +504,7 @@ func TestWhichFilesAreRead(t *testing.T) {
 	}
 }
 
-func TestFilesOfRabbitMQsThatAreNotReadAreNamed(t *testing.T) {
+func TestIgnoredRabbitMQFilesCauseAWarning(t *testing.T) {
 	const terms, variables = " is ignored: move its settings to a file in the rabbitmq.conf format",
 		" is ignored: set its variables in the environment instead, with the prefix RABBITMQ_"
 	m := machine{files: map[string]string{
@@ -564,7 +564,7 @@ func TestRabbitMQsDocumentedSettingsAreAccepted(t *testing.T) {
 	}
 }
 
-func TestRabbitMQsVariablesMeanTheSame(t *testing.T) {
+func TestRabbitMQVariablesKeepTheirMeaning(t *testing.T) {
 	m := machine{
 		environment: map[string]string{
 			"RABBITMQ_NODENAME": "rabbit@pod-1.rabbit.ns", "RABBITMQ_DEFAULT_USER": "a", "RABBITMQ_DEFAULT_PASS_FILE": "/pass", "RABBITMQ_DEFAULT_VHOST": "v", "RABBITMQ_USERNAME": "bitnami", "RABBITMQ_PASSWORD": "bitnami",
@@ -587,7 +587,7 @@ func TestRabbitMQsVariablesMeanTheSame(t *testing.T) {
 	}
 }
 
-func TestANodeNameWithoutAHostIsOfThisMachine(t *testing.T) {
+func TestNodeNameDefaultsToTheLocalHost(t *testing.T) {
 	host, err := HostName()
 	if err != nil {
 		t.Fatal(err)
@@ -598,14 +598,14 @@ func TestANodeNameWithoutAHostIsOfThisMachine(t *testing.T) {
 	}
 }
 
-func TestAnAutomaticAddressIsAny(t *testing.T) {
+func TestAutoAddressMeansAllInterfaces(t *testing.T) {
 	s, err := machine{environment: map[string]string{"RABBITMQ_NODE_IP_ADDRESS": "auto"}}.load()
 	if err != nil || s.Node.Listen != ":5672" {
 		t.Errorf("%q, %v", s.Node.Listen, err)
 	}
 }
 
-func TestRabbitMQsVariablesWithoutAMeaningAreNamed(t *testing.T) {
+func TestVariablesWithoutEffectCauseAWarning(t *testing.T) {
 	m := machine{environment: map[string]string{
 		"RABBITMQ_ADVANCED_CONFIG_FILE": "/a.config", "RABBITMQ_CONF_ENV_FILE": "/e", "RABBITMQ_MOTD_FILE": "/m", "RABBITMQ_MANAGEMENT_SSL_KEYFILE": "/k", "RABBITMQ_USE_LONGNAME": "",
 		"RABBITMQ_DIST_PORT": "25672", "RABBITMQ_FEATURE_FLAGS": "f", "RABBITMQ_QUORUM_DIR": "/q",
@@ -626,7 +626,7 @@ func TestRabbitMQsVariablesWithoutAMeaningAreNamed(t *testing.T) {
 	}
 }
 
-func TestTheDataFolderIsWhereRabbitMQsWouldBe(t *testing.T) {
+func TestDataDirectoryFollowsRabbitMQVariables(t *testing.T) {
 	for _, c := range []struct {
 		environment map[string]string
 		want        string
@@ -655,7 +655,7 @@ func TestAnImageHasDefaults(t *testing.T) {
 	}
 }
 
-func TestAVolumeThatNobodyUsesIsNamed(t *testing.T) {
+func TestUnusedVolumeCausesAWarning(t *testing.T) {
 	for data, want := range map[string]int{"/var/lib/warren": 1, "/var/lib/rabbitmq/mnesia": 0, "/var/lib/rabbitmq": 0} {
 		m := machine{files: map[string]string{"/proc/self/mountinfo": "36 35 98:0 /volume /var/lib/rabbitmq rw - ext4 /dev/root rw\n"}}
 		if s, err := m.load("--data", data); err != nil || len(s.Warnings) != want {

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-func TestTheReferenceIsWhatIsCommitted(t *testing.T) {
+func TestGeneratedReferenceIsCurrent(t *testing.T) {
 	committed, err := os.ReadFile("../../docs/reference/configuration.md")
 	if err != nil {
 		t.Fatal(err)
@@ -51,7 +51,7 @@ func TestShowSaysWhereValuesComeFrom(t *testing.T) {
 	}
 }
 
-func TestALimitIsShownUnderTheKeyOfItsKind(t *testing.T) {
+func TestLimitIsShownUnderItsAbsoluteOrRelativeKey(t *testing.T) {
 	for _, line := range []string{"vm_memory_high_watermark.relative = 0.4", "vm_memory_high_watermark.absolute = 2GB", "disk_free_limit.relative = 1.5", "disk_free_limit.absolute = 1GB"} {
 		s, err := with(line).load()
 		if err != nil {

@@ -9,7 +9,7 @@ import (
 )
 
 // A node's data directory cannot be identified until the node listens on its socket.
-func TestWhoWaitsForANodeLooksForItAgain(t *testing.T) {
+func TestWaitRepeatsTheNodeLookup(t *testing.T) {
 	t.Setenv("WARREN_DATA", "")
 	t.Chdir(t.TempDir())
 	said, out := io.Pipe()

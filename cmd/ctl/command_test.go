@@ -98,7 +98,7 @@ func runAs(t *testing.T, program string, args ...string) result {
 
 const welcome = "Done. Don't forget to grant the user permissions to some virtual hosts! See 'warrenctl help set_permissions' to learn more."
 
-func TestCommandsAskWhatTheyShould(t *testing.T) {
+func TestCommandsSendTheExpectedRequests(t *testing.T) {
 	const missing = `404 {"error":"Object Not Found","reason":"Not Found"}`
 	for _, c := range []struct {
 		args    string // split at spaces; _ stands for an empty argument
@@ -174,7 +174,7 @@ func TestCommandsAskWhatTheyShould(t *testing.T) {
 }
 
 // Fetching every field of 100,000 queues would take the tool 2 GB of memory.
-func TestListsAskForTheirColumnsAlone(t *testing.T) {
+func TestListsRequestOnlyTheirColumns(t *testing.T) {
 	for args, want := range map[string]string{
 		"list_queues name oldest_message_age": "vhost,name,state,leader,name,oldest_ready_at,oldest_unacknowledged_at",
 		"list_queues messages_paged_out":      "vhost,name,state,leader,messages,messages_ram",
@@ -246,7 +246,7 @@ func TestListings(t *testing.T) {
 	}
 }
 
-func TestWhatFailsHasRabbitMQsExitCode(t *testing.T) {
+func TestFailuresUseRabbitMQExitCodes(t *testing.T) {
 	const missing = `404 {"error":"Object Not Found","reason":"Not Found"}`
 	for _, c := range []struct {
 		args    string
@@ -298,7 +298,7 @@ func TestWhatFailsHasRabbitMQsExitCode(t *testing.T) {
 	}
 }
 
-func TestFlagsOfUsageAreThere(t *testing.T) {
+func TestFlagsInUsageLinesExist(t *testing.T) {
 	flag := regexp.MustCompile(`--([a-z-]+)`)
 	checked := 0
 	for _, c := range allCommands() {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestEventsAreShownOnceAndFromNowOn(t *testing.T) {
+func TestOnlyNewEventsAreShownAndOnlyOnce(t *testing.T) {
 	const (
 		old     = `{"at":1,"who":"a","from":"f","what":"vhost.created","details":{"vhost":"old"},"node":"n1"}`
 		user    = `{"at":2,"who":"a","from":"f","what":"user.created","details":{"user":"u"},"node":"n1"}`

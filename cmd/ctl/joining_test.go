@@ -22,7 +22,7 @@ func TestAMemberWithSeedsComesBackFromAReset(t *testing.T) {
 }
 
 // A reset node must delay loading its definitions, because only an empty node can join a cluster.
-func TestDefinitionsComeAgainWithStartApp(t *testing.T) {
+func TestStartAppReloadsDefinitionsAfterReset(t *testing.T) {
 	n := startNodesWith(t, node.Config{Definitions: func(context.Context) ([]node.Definitions, error) {
 		return []node.Definitions{{Name: "file", Text: []byte(`{"vhosts":[{"name":"/"}],"queues":[{"vhost":"/","name":"q","durable":true}]}`)}}, nil
 	}}, "n1")[0]

@@ -103,7 +103,7 @@ func TestDrainAndRevive(t *testing.T) {
 	}
 }
 
-func TestForgetRefuses(t *testing.T) {
+func TestForgetClusterNodeRefusals(t *testing.T) {
 	nodes := startNodes(t, "a", "b")
 	for _, tt := range []struct {
 		node, want string
@@ -119,7 +119,7 @@ func TestForgetRefuses(t *testing.T) {
 	}
 }
 
-func TestANodeThatOthersNeed(t *testing.T) {
+func TestQuorumCriticalNode(t *testing.T) {
 	nodes := startNodes(t, "a", "b")
 	nodes[0].do(t, "declare_queue", "q")
 	const line = "queue 'q' in vhost '/' will become unavailable if node a stops\n"

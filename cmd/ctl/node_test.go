@@ -72,7 +72,7 @@ func refused(t *testing.T, err error, code int, text string) {
 	}
 }
 
-func TestARealNode(t *testing.T) {
+func TestCommandsAgainstARealNode(t *testing.T) {
 	n := startNodes(t, "n1")[0]
 	do := func(args ...string) string {
 		t.Helper()
@@ -303,7 +303,7 @@ func TestConsumersOfAllNodes(t *testing.T) {
 	}
 }
 
-func TestThreeRealNodes(t *testing.T) {
+func TestCommandsAgainstThreeRealNodes(t *testing.T) {
 	nodes := startNodes(t, "n1", "n2", "n3")
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
 

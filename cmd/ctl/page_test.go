@@ -14,7 +14,7 @@ import (
 
 // The management UI shows the equivalent command beside each button, written as ctl("name", ...) in its source. Those
 // commands, flags and arguments must exist.
-func TestThePageShowsCommandsThatThereAre(t *testing.T) {
+func TestCommandsShownInTheUIExist(t *testing.T) {
 	files, err := filepath.Glob("../../broker/management/ui/static/*/*.js")
 	if err != nil {
 		t.Fatal(err)
@@ -143,7 +143,7 @@ func (c *command) refuses(words []string) string {
 	return ""
 }
 
-func TestWhatThePageMayNotShow(t *testing.T) {
+func TestInvalidUICommandsAreDetected(t *testing.T) {
 	const source = `kinds = { a: { set: "purge_queue" } }; ctl(set, ...inVHost(v), name); const two = [name, more]; ctl(x ? "delete_queue" : "none", "--nonsense", f(1, "a,b"), ...two)`
 	calls := callsOf("ctl", source)
 	if len(calls) != 2 || !slices.Equal(calls[1], []string{`x ? "delete_queue" : "none"`, `"--nonsense"`, `f(1, "a,b")`, "name", "more"}) {

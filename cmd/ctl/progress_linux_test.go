@@ -82,7 +82,7 @@ func (m *moving) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func TestWhoWatchesSeesHowFarItIs(t *testing.T) {
+func TestProgressIsShownOnATerminal(t *testing.T) {
 	for args, want := range map[string]string{
 		"rebalance all": "moving leaders [", "drain": "transferring leadership [", "grow n2 all": "moving replicas [", "shrink n2": "moving replicas [",
 		"import_definitions": "importing [", "move_messages q r": "move [",

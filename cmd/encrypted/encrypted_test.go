@@ -32,7 +32,7 @@ func vectors(t testing.TB) (list []vector) {
 	return list
 }
 
-func TestWhatRabbitMQHasEncryptedIsRead(t *testing.T) {
+func TestDecryptsRabbitMQValues(t *testing.T) {
 	untried := slices.Concat(Ciphers(), Hashes())
 	for _, v := range vectors(t) {
 		if got, err := v.Decrypt(Prefix + v.value); err != nil || got.Text != v.text {
@@ -45,7 +45,7 @@ func TestWhatRabbitMQHasEncryptedIsRead(t *testing.T) {
 	}
 }
 
-func TestAWrongKeyAndACutValueAreRefused(t *testing.T) {
+func TestWrongKeyAndTruncatedValueAreRefused(t *testing.T) {
 	for _, v := range vectors(t) {
 		for n := range len(v.value) {
 			if got, err := v.Decrypt(v.value[:n]); err == nil {
@@ -59,7 +59,7 @@ func TestAWrongKeyAndACutValueAreRefused(t *testing.T) {
 	}
 }
 
-func TestWhatIsEncryptedComesBack(t *testing.T) {
+func TestEncryptionRoundTrip(t *testing.T) {
 	for given, want := range map[string]string{
 		`Pa55-"w`: `<<"Pa55-\"w">>`, `"a\"ü€"`: `"a\"ü€"`, `""`: `""`, `<<"full block">>`: `<<"full block">>`, `<<"ü"/utf8>>`: `<<"ü">>`,
 	} {
@@ -76,7 +76,7 @@ func TestWhatIsEncryptedComesBack(t *testing.T) {
 	}
 }
 
-func TestAQuoteThatIsNotClosedIsNoPartOfASecret(t *testing.T) {
+func TestUnclosedQuoteIsRejected(t *testing.T) {
 	for _, given := range []string{`"a`, `<<"a"`, `<<"a>>`, `"a"b`, `"\xff"`} {
 		if got, err := ParseTerm(given); err == nil {
 			t.Errorf("ParseTerm(%s) = %s", given, got.Literal())

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-func TestEachOutputHasItsLevelUntilAllGetOne(t *testing.T) {
+func TestSetLevelOverridesOutputLevels(t *testing.T) {
 	var console bytes.Buffer
 	name := filepath.Join(t.TempDir(), "new", "n.log")
 	l, err := Open(Config{Console: &console, OnConsole: Output{Level: slog.LevelWarn}, InFile: Output{JSON: true}, File: File{Name: name}})
@@ -49,7 +49,7 @@ func TestEachOutputHasItsLevelUntilAllGetOne(t *testing.T) {
 	}
 }
 
-func TestTheLevelOfACategoryCountsBeforeThatOfTheOutput(t *testing.T) {
+func TestCategoryLevelOverridesOutputLevel(t *testing.T) {
 	for _, tt := range []struct{ category, set, want string }{
 		{"", "", "warn"},
 		{"connection", "", "debug info warn"},
@@ -149,7 +149,7 @@ func TestAFullFileIsRotated(t *testing.T) {
 	}
 }
 
-func TestAFileIsRotatedWhenItsTimeIsOver(t *testing.T) {
+func TestFileIsRotatedOnSchedule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		name := filepath.Join(t.TempDir(), "n.log")
 		start := time.Now()
@@ -176,7 +176,7 @@ func TestAFileIsRotatedWhenItsTimeIsOver(t *testing.T) {
 	})
 }
 
-func TestAFileThatWasMovedAwayIsBegunAnew(t *testing.T) {
+func TestReopenAfterExternalRotation(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "n.log")
 	l, err := Open(Config{File: File{Name: name}})
 	if err != nil {

@@ -117,7 +117,7 @@ func listen(t *testing.T, cfg Syslog) (address string, heard <-chan string) {
 }
 
 // An unreachable server does not block logging, and the dropped lines are counted.
-func TestASyslogServerThatIsAway(t *testing.T) {
+func TestUnreachableSyslogServer(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
