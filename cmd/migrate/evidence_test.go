@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -174,7 +175,7 @@ func aStorageQuotaIsNamed(t *testing.T, s *scene) {
 		ended <- err
 	}()
 	for !m.Progress().Blocked && len(ended) == 0 {
-		check(t, wait(t.Context(), pollInterval/10))
+		time.Sleep(pollInterval / 10)
 	}
 	if p := m.Progress(); !strings.Contains(p.BlockedReason, "max-stored-bytes") {
 		t.Errorf("got %+v, want the quota as the reason", p)
