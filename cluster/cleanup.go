@@ -123,7 +123,7 @@ func (d *Definitions) predatesRestart(x *topology.Exchange) bool {
 type bindingSearch struct {
 	kept    bool              // the exchange stays, whichever node has failed
 	queues  []*topology.Queue // otherwise it stays if one of these does; at most one per leader
-	targets []edge.Target     // of queues
+	targets []edge.Target     // the target of each queue
 	scanned int               // bindings
 	visited []*topology.Exchange
 }

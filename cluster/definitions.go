@@ -22,42 +22,42 @@ import (
 // metadataTimeout bounds background operations, for which no client is waiting.
 const metadataTimeout = 5 * time.Second
 
-// DefinitionsConfig is what Definitions are made of.
+// DefinitionsConfig configures Definitions.
 type DefinitionsConfig struct {
 	Self    leader.EdgeID
 	Meta    Meta
 	Edge    *edge.Edge
 	Engines *Engines
-	// GroupSize is how many replicas a group has that no queue asks another number for;
-	// EnsureGroup makes a group of a size that prefers this node.
+	// GroupSize is the default number of replicas per group. EnsureGroup creates a group of a given size that prefers
+	// this node.
 	GroupSize   int
 	EnsureGroup func(ctx context.Context, size int) error
-	// Alive tells whether a node runs, as far as is known here.
+	// Alive reports whether this node considers another node alive.
 	Alive func(serverID string) bool
-	// Locator says where queues are led whose arguments and policies do not; "" where their client is.
+	// Locator is the queue leader locator for queues whose arguments and policies set none. Empty means client-local.
 	Locator string
-	// ReplicateTransient gives replicas to queues that are neither durable nor exclusive, too.
+	// ReplicateTransient also replicates queues that are neither durable nor exclusive.
 	ReplicateTransient bool
-	// Route finds where an exchange leads a message that was kept (cluster/history.go).
+	// Route returns the queues to which an exchange routes a replayed message (history.go).
 	Route  func(vhost, exchange string, m *queue.Message) []queue.ID
 	Stats  *stats.Node // counts the queues created and deleted through this node; may be nil
 	Logger *slog.Logger
 }
 
-// Definitions changes the cluster's definitions as AMQP clients ask for it: it
-// gives each queue its place and has it made there before the declare is answered.
+// Definitions changes the cluster's definitions on behalf of clients. It places each new queue and creates it in its
+// group before the declaration returns.
 type Definitions struct {
 	cfg    DefinitionsConfig
 	logger *slog.Logger
 	unused *unused
 
 	mu     sync.Mutex
-	queues map[uint64]int // replicated queues by group
+	queues map[uint64]int // number of replicated queues in each group
 	groups map[queue.ID]uint64
 	here   map[queue.ID]struct{} // transient queues of this process
 }
 
-// NewDefinitions makes Definitions; Run does their chores.
+// NewDefinitions returns a Definitions. Run performs its background work.
 func NewDefinitions(cfg DefinitionsConfig) *Definitions {
 	d := &Definitions{
 		cfg:    cfg,
@@ -70,7 +70,7 @@ func NewDefinitions(cfg DefinitionsConfig) *Definitions {
 	return d
 }
 
-// Changed follows the meta group's changes, in order.
+// Changed handles the meta group's changes, in order.
 func (d *Definitions) Changed(changes []topology.Change) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -102,7 +102,7 @@ func (d *Definitions) Changed(changes []topology.Change) {
 // View shows the definitions as this node knows them.
 func (d *Definitions) View(f func(*topology.Topology)) { d.cfg.Meta.View(f) }
 
-// Current makes View show all that any node's has shown before.
+// Current is a read barrier. Afterward, View shows every change that any node had shown before the call.
 func (d *Definitions) Current(ctx context.Context) error {
 	if err := d.cfg.Meta.Current(ctx); err != nil {
 		return fmt.Errorf("%w: %w", leader.ErrUnavailable, err)
@@ -147,7 +147,7 @@ func (d *Definitions) apply(ctx context.Context, c topology.Command) (topology.R
 	return r, err
 }
 
-// count counts the queues that came and went with a change that was made here.
+// count records the queue churn of a change that was made through this node.
 func (d *Definitions) count(changes []topology.Change) {
 	if d.cfg.Stats == nil {
 		return
@@ -171,8 +171,8 @@ func (d *Definitions) declareQueue(ctx context.Context, c topology.DeclareQueue)
 	if err != nil || !r.Created {
 		return r, err
 	}
-	// Until this is done the queue's group knows nothing of it but what is
-	// published to it; the reconciler does it if this fails.
+	// Until it is configured, the group knows the queue only from publishes. If this fails, the reconciler configures
+	// it.
 	if err := d.configure(ctx, r.Queue); err != nil {
 		return r, fmt.Errorf("queue %q was declared but is not ready yet: %w", r.Queue.Name, err)
 	}
@@ -206,8 +206,7 @@ func (d *Definitions) reconfigure(ctx context.Context, q *topology.Queue) error 
 	return nil
 }
 
-// declareExchange gives an exchange that keeps messages a place for them, as a
-// queue has one.
+// declareExchange declares an exchange. One that stores messages is placed in a group, like a queue.
 func (d *Definitions) declareExchange(ctx context.Context, c topology.DeclareExchange) (topology.Result, error) {
 	if !c.Exchange.KeepsMessages() {
 		return d.apply(ctx, c)
@@ -223,7 +222,7 @@ func (d *Definitions) declareExchange(ctx context.Context, c topology.DeclareExc
 	var hidden *topology.Queue
 	d.View(func(t *topology.Topology) { hidden = t.QueueByID(r.Exchange.DelayQueue | r.Exchange.HistoryQueue) }) // one of them is 0
 	if hidden == nil {
-		return r, nil // deleted again
+		return r, nil // already deleted
 	}
 	if err := d.configure(ctx, hidden); err != nil {
 		return r, fmt.Errorf("exchange %q was declared but its message storage is not ready yet: %w", r.Exchange.Name, err)
@@ -231,8 +230,8 @@ func (d *Definitions) declareExchange(ctx context.Context, c topology.DeclareExc
 	return r, nil
 }
 
-// place decides where a queue lives: durable ones in a replicated group, the
-// emptiest that is led here; all others in this node's memory, unless they are to have replicas.
+// place decides where a queue lives. Durable queues go to a replicated group, by default the emptiest that this node
+// leads. Other queues stay in this node's memory, unless ReplicateTransient applies.
 func (d *Definitions) place(ctx context.Context, q *topology.Queue) error {
 	if q.Exclusive || (!q.Durable && !d.cfg.ReplicateTransient) {
 		q.Home, q.HomeEpoch = d.cfg.Self.Node, d.cfg.Self.Epoch
@@ -255,10 +254,9 @@ func (d *Definitions) placementOptions(q *topology.Queue) (locator string, size 
 	return cmp.Or(locator, d.cfg.Locator), min(cmp.Or(size, d.cfg.GroupSize), meta.MaxReplicas)
 }
 
-// placeReplicated finds a group of the size for a queue: where the client is, or of all.
-// Groups of the usual size come with their nodes; others are made when they are asked for,
-// one for each node whose clients do. One without a leader takes no queue: it may have lost
-// its majority for good.
+// placeReplicated picks a group of the given size for a queue, on the client's node or on any node, according to
+// locator. Groups of the default size are created when nodes join. Others are created on demand, one per node whose
+// clients request them. A leaderless group gets no queue, because it may have lost its majority permanently.
 func (d *Definitions) placeReplicated(ctx context.Context, locator string, size int) (group uint64, err error) {
 	anywhere := locator != "" && locator != "client-local"
 	for tries := 0; ; tries++ {
@@ -290,7 +288,7 @@ func (d *Definitions) placeReplicated(ctx context.Context, locator string, size 
 		if group = d.emptiest(led); group != 0 {
 			return group, nil
 		}
-		select { // a cluster that has just formed has no groups yet, and leaders change
+		select { // retry, because a new cluster has no groups yet and elections take time
 		case <-ctx.Done():
 			return 0, fmt.Errorf("no queue group has a leader: %w", leader.ErrUnavailable)
 		case <-time.After(min(10*time.Millisecond<<min(tries, 4), 100*time.Millisecond)):
@@ -312,7 +310,7 @@ func (d *Definitions) hasLeader(g meta.GroupInfo) bool {
 	return alive > len(g.Replicas)/2
 }
 
-// emptiest is the group with the fewest queues, the lowest of equals; 0 when there is none.
+// emptiest returns the group with the fewest queues, or 0 if there is none. Ties go to the lowest ID.
 func (d *Definitions) emptiest(groups []uint64) (best uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -324,7 +322,7 @@ func (d *Definitions) emptiest(groups []uint64) (best uint64) {
 	return best
 }
 
-// sealTimeout leaves a client that waits for 5 s some time for the definition.
+// sealTimeout leaves enough of a client's 5 s wait to delete the definition afterward.
 const sealTimeout = 3 * time.Second
 
 // Delete deletes a queue and its definition. It first seals the queue at its leader, so that if-unused and
@@ -335,8 +333,8 @@ func (d *Definitions) Delete(ctx context.Context, q topology.Queue, ifUnused, if
 	defer cancel()
 	ready, err := d.cfg.Edge.Seal(sealing, q.ID, ifUnused, ifEmpty)
 	switch {
-	case errors.Is(err, leader.ErrUnavailable) && !ifUnused && !ifEmpty && ctx.Err() == nil: // its group forgets it once it has a leader
-	case errors.Is(err, leader.ErrNoQueue): // not made yet, or its node is gone: there is nothing to keep
+	case errors.Is(err, leader.ErrUnavailable) && !ifUnused && !ifEmpty && ctx.Err() == nil: // the group drops the queue once it has a leader
+	case errors.Is(err, leader.ErrNoQueue): // not created yet, or its node is gone: it has no messages
 	case errors.Is(err, leader.ErrInUse):
 		return 0, topology.QueueInUse(&q)
 	case errors.Is(err, leader.ErrNotEmpty):
@@ -348,14 +346,14 @@ func (d *Definitions) Delete(ctx context.Context, q topology.Queue, ifUnused, if
 	return ready, err
 }
 
-// Counts counts a queue's messages and consumers. A queue that is defined and
-// not made yet in its group is made.
+// Counts returns a queue's message and consumer counts. If the queue is defined but missing from its group, Counts
+// creates it there.
 func (d *Definitions) Counts(ctx context.Context, id queue.ID) (leader.Counts, error) {
 	c, err := d.cfg.Edge.Counts(ctx, id)
 	if !errors.Is(err, leader.ErrNoQueue) {
 		return c, err
 	}
-	// One that was deleted, which this node has not heard of, must not be made again.
+	// Do not re-create a queue whose deletion this node has not seen yet.
 	if err := d.Current(ctx); err != nil {
 		return c, err
 	}
@@ -370,7 +368,7 @@ func (d *Definitions) Counts(ctx context.Context, id queue.ID) (leader.Counts, e
 	return d.cfg.Edge.Counts(ctx, id)
 }
 
-// Unused hears that a queue has lost its last consumer; an auto-delete queue goes. It never blocks.
+// Unused is called when a queue loses its last consumer, and deletes it if it is auto-delete. It never blocks.
 func (d *Definitions) Unused(id queue.ID) { d.unused.add(id, false) }
 
 // Expired schedules the deletion of a queue that has been unused for its expiry time. It never blocks.

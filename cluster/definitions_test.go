@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// grouped are definitions with queue groups.
+// grouped is a Meta that has queue groups.
 type grouped struct {
 	definedHere
 	groups []meta.GroupInfo
@@ -26,8 +26,8 @@ func (g grouped) Groups() []meta.GroupInfo { return g.groups }
 // A queue is not given to a group that has no leader, though it is the emptiest.
 func TestQueuesGoToGroupsThatAreLed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		leaders := map[uint64]string{1: "", 2: "b"} // of the groups with a replica here
-		var c atomic.Bool                           // is alive, as a and b are
+		leaders := map[uint64]string{1: "", 2: "b"} // leaders of the groups with a local replica
+		var c atomic.Bool                           // whether c is alive; a and b always are
 		d := NewDefinitions(DefinitionsConfig{
 			Meta: grouped{definedHere{topology.New()}, []meta.GroupInfo{
 				{ID: 1, Size: 3, Replicas: []string{"a", "b", "c"}}, {ID: 2, Size: 3, Replicas: []string{"a", "b", "c"}},
@@ -61,7 +61,7 @@ func TestQueuesGoToGroupsThatAreLed(t *testing.T) {
 	})
 }
 
-// Nobody can say any more whether it is unused or empty, but its definition can go.
+// Without a leader, if-unused and if-empty cannot be checked, but the definition can still be deleted.
 func TestAQueueThatNobodyLeadsCanBeDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		top := topology.New()

@@ -17,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// Meta is what this package asks of the meta group.
+// Meta is the part of the meta group that this package uses.
 type Meta interface {
 	View(func(*topology.Topology))
 	Current(ctx context.Context) error
@@ -27,17 +27,16 @@ type Meta interface {
 	Level() uint64
 }
 
-// TransientGroup is the number under which a node's own transient queues are
-// served; no replicated group has it.
+// TransientGroup is the group ID of a node's own transient queues. No replicated group has this ID.
 const TransientGroup = 0
 
-// settingsOf is what a queue's group must know of it.
+// settingsOf returns the settings that a queue's group needs.
 func settingsOf(m Meta, q *topology.Queue) (s queue.Settings) {
 	m.View(func(t *topology.Topology) { s = t.Settings(q) })
 	return s
 }
 
-// targetOf is where a queue is served.
+// targetOf returns where a queue is served.
 func targetOf(q *topology.Queue) edge.Target {
 	if q.Group != 0 {
 		return edge.Target{Group: q.Group}

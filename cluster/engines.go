@@ -10,9 +10,9 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Engines are the engines that run on this node now. It implements edge.Local.
+// Engines tracks the engines that are running on this node. It implements edge.Local.
 type Engines struct {
-	// LeaderOf tells what this node's replica of a group knows of its leader.
+	// LeaderOf returns a group's leader as this node's replica knows it.
 	LeaderOf func(group uint64) (serverID string, hosted bool)
 
 	mu      sync.RWMutex
@@ -25,7 +25,7 @@ type running struct {
 	reconciler *reconciler
 }
 
-// Engine is the engine of a group that is led here.
+// Engine returns the engine and term of a group that this node leads.
 func (e *Engines) Engine(group uint64) (*leader.Engine, uint64, bool) {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
@@ -37,8 +37,7 @@ func (e *Engines) Engine(group uint64) (*leader.Engine, uint64, bool) {
 // next leader marks more messages as redelivered than necessary.
 const resignTime = time.Second
 
-// Resign prepares a group's engine for the end of its leadership; stay says that it
-// did not come to that.
+// Resign prepares a group's engine for a leadership transfer. Call stay if the transfer fails.
 func (e *Engines) Resign(ctx context.Context, group uint64) (stay func()) {
 	engine, _, ok := e.Engine(group)
 	if !ok {
@@ -46,7 +45,7 @@ func (e *Engines) Resign(ctx context.Context, group uint64) (stay func()) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, resignTime)
 	defer cancel()
-	_ = engine.Resign(ctx) // it may have ended by itself, or lead no more
+	_ = engine.Resign(ctx) // it may already have stopped or lost leadership
 	return engine.Stay
 }
 
@@ -63,17 +62,17 @@ func (e *Engines) LowerMarks(ctx context.Context) {
 	calls.Wait()
 }
 
-// Leader tells what this node knows of a group's leader.
+// Leader returns a group's leader as this node knows it.
 func (e *Engines) Leader(group uint64) (string, bool) { return e.LeaderOf(group) }
 
-// Applied tells a group's engine, if there is one, what an entry touched.
+// Applied tells a group's engine, if there is one, which queues an entry changed.
 func (e *Engines) Applied(group uint64, touched []queue.ID) {
 	if engine, _, ok := e.Engine(group); ok {
 		engine.Applied(touched)
 	}
 }
 
-// Raised tells the groups that are led here that the cluster may have another level.
+// Raised notifies the groups that this node leads that the cluster level may have changed.
 func (e *Engines) Raised() {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
@@ -95,8 +94,8 @@ func (e *Engines) Led() []uint64 {
 	return led
 }
 
-// Figures are those of the queues that are led here and were ever used, by id; those of an engine
-// that ends meanwhile are left out.
+// Figures returns the statistics of the queues that this node leads and that have been used. It skips engines that stop
+// during the call.
 func (e *Engines) Figures(ctx context.Context) map[queue.ID]leader.Figures {
 	figures := make(map[queue.ID]leader.Figures)
 	for _, engine := range e.All() {
@@ -109,7 +108,7 @@ func (e *Engines) Figures(ctx context.Context) map[queue.ID]leader.Figures {
 	return figures
 }
 
-// All are the engines that run here, those of transient queues included, by group.
+// All returns the running engines by group, including the one for transient queues.
 func (e *Engines) All() map[uint64]*leader.Engine {
 	e.mu.RLock()
 	defer e.mu.RUnlock()
@@ -120,7 +119,7 @@ func (e *Engines) All() map[uint64]*leader.Engine {
 	return all
 }
 
-// Totals are sums over all queues that are led here, transient ones included.
+// Totals sums the statistics of all queues that this node leads, including transient ones.
 func (e *Engines) Totals() (sum leader.Totals) {
 	for _, engine := range e.All() {
 		t := engine.Totals()
@@ -136,7 +135,7 @@ func (e *Engines) Totals() (sum leader.Totals) {
 	return sum
 }
 
-// Changed follows the meta group's changes: queues go, and get new settings, where they are led.
+// Changed passes deleted and changed queue definitions to the reconcilers of the groups that this node leads.
 func (e *Engines) Changed(changes []topology.Change) {
 	e.mu.RLock()
 	defer e.mu.RUnlock()

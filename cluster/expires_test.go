@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// definedHere is the definitions of one node, without a cluster.
+// definedHere is a Meta for a single node without a cluster.
 type definedHere struct{ t *topology.Topology }
 
 func (m definedHere) View(f func(*topology.Topology)) { f(m.t) }
@@ -41,7 +41,7 @@ func TestAQueueThatExpiresOutlivesItsLastConsumer(t *testing.T) {
 	auto := must(topology.DeclareQueue{Queue: topology.Queue{VHost: "v", Name: "auto", Durable: true, AutoDelete: true}})
 
 	d := NewDefinitions(DefinitionsConfig{Meta: m, Logger: slog.New(slog.DiscardHandler), Edge: edge.New(edge.Config{
-		Locate: func(queue.ID) (edge.Target, bool) { return edge.Target{}, false }, // their groups do not know them
+		Locate: func(queue.ID) (edge.Target, bool) { return edge.Target{}, false }, // the queues do not exist in their groups
 	})})
 	defined := func(q *topology.Queue) (there bool) {
 		d.View(func(t *topology.Topology) { there = t.QueueByID(q.ID) != nil })

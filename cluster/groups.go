@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// groupsEvery is how often the groups are looked at besides at every change.
+	// groupsEvery is how often the groups are checked when nothing changes.
 	groupsEvery = 2 * time.Second
-	// groupsSoon is how soon a move goes on that has more steps.
+	// groupsSoon is the delay between the steps of a move.
 	groupsSoon = 100 * time.Millisecond
-	// reportTimeout bounds what one step of a move asks of the meta group.
+	// reportTimeout limits the meta group calls of one step of a move.
 	reportTimeout = 5 * time.Second
 )
 
-// GroupsMeta is what Groups asks of the meta group.
+// GroupsMeta is the part of the meta group that Groups uses.
 type GroupsMeta interface {
 	Groups() []meta.GroupInfo
 	Group(id uint64) (meta.GroupInfo, bool)
@@ -32,24 +32,23 @@ type GroupsMeta interface {
 	SetReplicas(ctx context.Context, group uint64, replicas []string, term, index uint64) error
 }
 
-// Groups opens the queue groups that have a replica here, and moves the
-// replicas of those that are led here to where the meta group wants them.
+// Groups opens the queue groups that have a replica on this node. For the groups that this node leads, it also moves
+// the replicas to their targets.
 //
-// The meta group says what shall be (GroupInfo.Target), the group's own
-// configuration what is. Each step of a move begins with a look at both, so it does
-// not matter who took the step before, nor whether that one died over it.
+// The meta group holds the desired state (GroupInfo.Target), and the group's Raft configuration the actual state. Each
+// step of a move reads both, so any leader can continue a move, even if the previous one died partway through.
 type Groups struct {
 	self   string // ServerID
 	meta   GroupsMeta
 	host   *group.Host
 	logger *slog.Logger
 	wake   chan struct{}
-	failed map[uint64]string // what was logged of groups that cannot be opened
+	failed map[uint64]string // the last logged error of each group that cannot be opened
 
-	without map[uint64]bool // groups of which there is nothing here, or soon
+	without map[uint64]bool // groups whose local data is discarded or being discarded
 }
 
-// NewGroups makes Groups; Run does the work.
+// NewGroups returns a Groups, which does nothing until Run.
 func NewGroups(self string, m GroupsMeta, host *group.Host, logger *slog.Logger) *Groups {
 	return &Groups{
 		self: self, meta: m, host: host, logger: orDefault(logger),
@@ -82,7 +81,7 @@ func (g *Groups) Run(ctx context.Context) error {
 	}
 }
 
-// pass looks at each group once; it reports whether a move has more steps.
+// pass checks each group once. It reports whether a move has more steps.
 func (g *Groups) pass(ctx context.Context) (again bool) {
 	for _, info := range g.meta.Groups() {
 		if !g.hold(ctx, info) {
@@ -99,8 +98,8 @@ func (g *Groups) pass(ctx context.Context) (again bool) {
 	return again
 }
 
-// hold opens this node's replica of a group, or gives up what it has of one that is not
-// to be here any more. It reports whether there is one.
+// hold opens this node's replica of a group, or discards it if it no longer belongs here. It reports whether the node
+// has a replica.
 func (g *Groups) hold(ctx context.Context, info meta.GroupInfo) bool {
 	hosts, err := info.Hosts(g.self), error(nil)
 	switch {
@@ -122,8 +121,8 @@ func (g *Groups) hold(ctx context.Context, info meta.GroupInfo) bool {
 	return false
 }
 
-// unwanted makes sure that no replica is wanted here: a node that has just started, or was
-// cut off, sees what was.
+// unwanted confirms with a read barrier that this node should have no replica of the group. A node that has just
+// started or was partitioned may have stale metadata.
 func (g *Groups) unwanted(ctx context.Context, id uint64) bool {
 	select {
 	case <-g.meta.Ready():
@@ -139,14 +138,13 @@ func (g *Groups) unwanted(ctx context.Context, id uint64) bool {
 	return known && !info.Hosts(g.self)
 }
 
-// lead takes one step towards the group's target and reports what the group has.
+// lead takes one step toward the group's target, and reports the current replicas to the meta group.
 func (g *Groups) lead(ctx context.Context, r *group.Group, info meta.GroupInfo) error {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	s := r.Status()
 	if !same(s.Replicas, info.Target) || len(s.Learners) > 0 {
-		// What this node knows of the target may be old: another leader may have brought
-		// the group further already.
+		// This node's copy of the target may be stale, and another leader may already have moved the group further.
 		if err := g.meta.Current(ctx); err != nil {
 			return err
 		}
@@ -173,7 +171,7 @@ func (g *Groups) lead(ctx context.Context, r *group.Group, info meta.GroupInfo) 
 	return errors.Join(moving, err)
 }
 
-// known tells whether a server is of the cluster.
+// known reports whether a server is a member of the cluster.
 func (g *Groups) known(id string) bool {
 	_, known := g.meta.Node(id)
 	return known

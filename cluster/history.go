@@ -14,10 +14,9 @@ import (
 )
 
 const (
-	// replayTimeout bounds a replay. A bind that was carried out is not refused for
-	// what could not be replayed in time.
+	// replayTimeout limits a replay. A completed bind does not fail if its replay times out.
 	replayTimeout = 5 * time.Second
-	// replayAgain is the pause after which a history that another bind is reading is tried again.
+	// replayAgain is the retry delay while another bind is reading the history.
 	replayAgain = 10 * time.Millisecond
 )
 
@@ -52,7 +51,7 @@ func (d *Definitions) bind(ctx context.Context, c topology.Bind) (topology.Resul
 	return r, nil
 }
 
-// replay publishes what is in the history to a queue, or where an exchange leads it.
+// replay publishes the messages of a history to a queue, or routes them through the destination exchange.
 func (d *Definitions) replay(ctx context.Context, history, to queue.ID, b *topology.Binding) error {
 	ctx, cancel := context.WithTimeout(ctx, replayTimeout)
 	defer cancel()
@@ -78,7 +77,7 @@ func (d *Definitions) replay(ctx context.Context, history, to queue.ID, b *topol
 	for range under {
 		select {
 		case err := <-confirms:
-			if err != nil && !errors.Is(err, edge.ErrRefused) { // a full queue refuses these as it does others
+			if err != nil && !errors.Is(err, edge.ErrRefused) { // a full queue may reject replayed messages like any others
 				return err
 			}
 		case <-ctx.Done():
@@ -97,8 +96,8 @@ func (c confirmed) Confirmed(tags []uint64, err error) {
 	}
 }
 
-// readHistory gives the messages of a history in order, and leaves them there. Only
-// one at a time reads: the messages that another holds would be missed.
+// readHistory returns the messages of a history in order, without removing them. Readers take turns, because one would
+// miss the messages that another holds.
 func (d *Definitions) readHistory(ctx context.Context, history queue.ID) ([]queue.Message, error) {
 	for {
 		counts, err := d.Counts(ctx, history)
@@ -126,7 +125,7 @@ func (d *Definitions) readReady(ctx context.Context, history queue.ID, n int) ([
 	if err != nil {
 		return nil, err
 	}
-	defer s.Release(leader.Requeue) // gives back what was not settled
+	defer s.Release(leader.Requeue) // requeues the unsettled messages
 	select {
 	case <-r.done:
 	case <-ctx.Done():
@@ -136,7 +135,7 @@ func (d *Definitions) readReady(ctx context.Context, history queue.ID, n int) ([
 	return r.kept, r.err
 }
 
-// historyReader gathers a history. Once done is closed it changes no more.
+// historyReader collects the messages of a history. It does not change after done is closed.
 type historyReader struct {
 	mu     sync.Mutex
 	left   int
@@ -151,7 +150,7 @@ func (r *historyReader) Deliver(ds []leader.Delivery) {
 	defer r.mu.Unlock()
 	for _, one := range ds {
 		if r.left == 0 {
-			return // beyond what was asked for
+			return // more than requested
 		}
 		r.kept = append(r.kept, one.Message)
 		r.ranges = append(r.ranges, queue.Range{First: one.Seq, Last: one.Seq})

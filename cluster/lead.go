@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/cluster/edge"
 )
 
-// Leading is what a node needs to lead groups.
+// Leading holds the dependencies that a node needs to lead groups.
 type Leading struct {
 	Self     leader.EdgeID
 	Meta     Meta
@@ -23,7 +23,7 @@ type Leading struct {
 	Unused   func(queue.ID)
 	Expired  func(queue.ID)
 	Stopping func() bool // reports whether this process is stopping; used for transient queues only
-	// DeadLetter takes dead letters on, as leader.Config says.
+	// DeadLetter forwards dead-lettered messages; see leader.Config.
 	DeadLetter func(ctx context.Context, s queue.Settings, d leader.Dead, done func(error))
 	// CountReturns, VHosts, Filters and Releases are leader.Config's.
 	CountReturns bool
@@ -40,8 +40,8 @@ type Leading struct {
 	Clock leader.TimeSource // nil: the system clock
 }
 
-// Lead serves a group in term until ctx ends. The log must be applied up to the
-// start of the term. While it still leads, an engine that fails is replaced.
+// Lead serves a group in term until ctx is canceled. The log must be applied up to the start of the term. If the engine
+// fails while this node is still the leader, Lead starts a new one.
 func (l *Leading) Lead(ctx context.Context, group, term uint64, log leader.Log) {
 	for ctx.Err() == nil {
 		if err := l.leadOnce(ctx, group, term, log); err == nil {
@@ -116,7 +116,7 @@ func (l *Leading) leadOnce(ctx context.Context, group, term uint64, log leader.L
 	return engine.Run(ctx)
 }
 
-// move passes on a dead letter of a transient queue.
+// move forwards a message that was dead-lettered from a transient queue.
 func (l *Leading) move(ctx context.Context, s queue.Settings, d leader.Dead, done func(error)) {
 	d.Moves = true
 	l.DeadLetter(ctx, s, d, done)

@@ -21,7 +21,7 @@ type Peer struct {
 // follow gossip and are hints. Decisions about messages use Exited and Holders.
 type Liveness struct {
 	Self leader.EdgeID
-	// Peers lists what membership knows.
+	// Peers returns the processes that membership knows.
 	Peers func() []Peer
 	// Registered lists the processes in the meta group. Alive is false for those that it has given up.
 	Registered func() []Peer
@@ -29,12 +29,12 @@ type Liveness struct {
 	Connected func(serverID string) bool
 
 	mu   sync.Mutex
-	dead map[string]uint64 // ServerID to the epoch whose process was seen to end
+	dead map[string]uint64 // for each ServerID, the epoch of the process that is known to have exited
 	left map[string]uint64 // ServerID to the epoch whose process announced its shutdown
 	up   time.Time         // when a link last came up
 }
 
-// Dead notes that the process behind serverID was seen to end.
+// Dead records that the process of serverID has exited.
 func (l *Liveness) Dead(serverID string) {
 	epoch := uint64(0)
 	for _, p := range l.Peers() {
@@ -50,8 +50,8 @@ func (l *Liveness) Dead(serverID string) {
 	l.dead[serverID] = epoch
 }
 
-// Up notes that serverID answers again: what was seen to end may have been an
-// earlier process than membership knew of.
+// Up records that serverID responds again. The process that exited may have been older than the one that membership
+// reported.
 func (l *Liveness) Up(serverID string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -112,8 +112,7 @@ func (l *Liveness) Holders() []leader.EdgeID {
 	return holders
 }
 
-// Ended tells whether a process was seen to end, which is surer than that
-// membership does not see it any more.
+// Ended reports whether a process is known to have exited. That is stronger evidence than its absence from membership.
 func (l *Liveness) Ended(e leader.EdgeID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

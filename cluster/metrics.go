@@ -13,9 +13,8 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// Figures tells monitoring how a node's log and replicas are: under RabbitMQ's names where it
-// has them, under Warren's own where it has none. How much it says grows with the groups and
-// nodes, not with the queues.
+// Figures exports the metrics of a node's log and replicas. It uses RabbitMQ's metric names where they exist. The
+// number of series grows with groups and nodes, but not with queues.
 type Figures struct {
 	Self   string // ServerID
 	Log    *log.Log
@@ -26,14 +25,14 @@ type Figures struct {
 	Gossip Gossip
 }
 
-// Gossip knows how nodes answer each other. It is membership.Membership.
+// Gossip provides probe statistics. membership.Membership implements it.
 type Gossip interface {
 	Health() (score int, started bool)
 	Members() []membership.Member
 	RoundTrip(serverID string) time.Duration
 }
 
-// Add adds them to a scrape.
+// Add adds the metrics to a scrape.
 func (c *Figures) Add(f *metrics.Families) {
 	c.addLog(f)
 	c.addMeta(f)
@@ -76,8 +75,8 @@ func one(b bool) float64 {
 	return 0
 }
 
-// raft adds what RabbitMQ says of every Raft log. These names are gauges, for a counter's
-// name would get _total in OpenMetrics.
+// raft adds the metrics that RabbitMQ exports for every Raft log. They are gauges, because OpenMetrics would append
+// _total to a counter's name.
 func raft(f *metrics.Families, term, committed, last, applied uint64, labels ...string) {
 	f.Gauge("rabbitmq_raft_term", "Current term of the Raft group.", float64(term), labels...)
 	f.Gauge("rabbitmq_raft_commit_index", "Index of the last committed entry of the Raft group.", float64(committed), labels...)

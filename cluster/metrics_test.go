@@ -25,7 +25,7 @@ func (gossip) RoundTrip(id string) time.Duration {
 	return map[string]time.Duration{"near": 500 * time.Millisecond, "gone": time.Second}[id]
 }
 
-// Operators see how far replicas are behind, how old snapshots are, and how nodes answer each other.
+// The metrics show replica lag, snapshot age and gossip round-trip times.
 func TestWhatIsKnownOfReplicasAndGossip(t *testing.T) {
 	now := time.Now()
 	r := group.Figures{Group: 4, Leading: true, Last: 90, Snapshot: 7, SnapshotAt: now.Add(-time.Hour), Followers: []group.Follower{

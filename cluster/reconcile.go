@@ -25,15 +25,14 @@ const (
 	// reconcileEvery is the interval between full passes otherwise, as a safety net. A full pass costs time in
 	// proportion to the number of queues, so it is skipped while the group is idle.
 	reconcileEvery = 5 * time.Minute
-	// reconcileAtOnce is how many queues it changes at the same time: the engine puts what is asked of it together into few
-	// entries, so that clients cannot delete queues faster.
+	// reconcileAtOnce is the number of queues that are changed concurrently. The engine batches concurrent requests
+	// into few entries, which lets the reconciler keep up with clients that delete queues.
 	reconcileAtOnce = 256
 )
 
-// reconciler keeps the queues of one group, where it is led, what the
-// definitions say they are: it makes those that are missing, drops those that
-// were deleted, and opens those whose deletion did not come about. It also turns the
-// cluster's level on in the group.
+// reconciler runs on a group's leader and keeps the group's queues in line with the definitions. It creates missing
+// queues, drops deleted ones, and unseals those whose deletion did not complete. It also raises the group to the
+// cluster level.
 type reconciler struct {
 	group        uint64
 	self         leader.EdgeID
@@ -41,15 +40,15 @@ type reconciler struct {
 	log          leader.Log
 	engine       *leader.Engine
 	logger       *slog.Logger
-	sealed       map[queue.ID]time.Time // first seen sealed, though defined
+	sealed       map[queue.ID]time.Time // when each still-defined queue was first seen sealed
 	lastFullPass time.Time              // when all queues were last compared
-	seen         uint64                 // how many entries the group had applied then
-	unsure       bool                   // some may not yet be what their definitions say
+	seen         uint64                 // number of entries that the group had applied at the last full comparison
+	unsure       bool                   // some queues may not match their definitions yet
 
 	wake  chan struct{}
 	mu    sync.Mutex
 	noted map[queue.ID]struct{} // deleted or changed since the last pass
-	all   bool                  // everything may differ
+	all   bool                  // a full comparison is needed
 
 	clock leader.TimeSource
 }
@@ -62,7 +61,7 @@ func newReconciler(group uint64, self leader.EdgeID, m Meta, log leader.Log, eng
 	}
 }
 
-// note takes a change of the definition of one queue; it never blocks.
+// note records that a queue's definition has changed. It never blocks.
 func (r *reconciler) note(id queue.ID) {
 	r.mu.Lock()
 	r.noted[id] = struct{}{}
@@ -70,7 +69,7 @@ func (r *reconciler) note(id queue.ID) {
 	r.signal()
 }
 
-// noteAll says that everything may have changed; it never blocks.
+// noteAll records that any definition may have changed. It never blocks.
 func (r *reconciler) noteAll() {
 	r.mu.Lock()
 	r.all = true
@@ -85,7 +84,7 @@ func (r *reconciler) signal() {
 	}
 }
 
-// plan is what differs.
+// plan lists the differences between a group and the definitions.
 type plan struct {
 	configure map[queue.ID]queue.Settings
 	forget    []queue.ID
@@ -174,7 +173,7 @@ func (r *reconciler) unseal(ctx context.Context, queues []queue.ID) error {
 	return forEach(slices.Values(queues), func(id queue.ID) error { return r.engine.Unseal(ctx, id) })
 }
 
-// forEach calls do for all queues, for some at the same time, and returns the first error.
+// forEach calls do for each queue, with bounded concurrency, and returns the first error.
 func forEach(queues iter.Seq[queue.ID], do func(queue.ID) error) error {
 	var running sync.WaitGroup
 	var failed atomic.Pointer[error]
@@ -195,8 +194,8 @@ func forEach(queues iter.Seq[queue.ID], do func(queue.ID) error) error {
 	return nil
 }
 
-// raise turns on in the group what is turned on in the cluster. Every replica is on a node that
-// knows the level, or will not apply it.
+// raise raises the group to the cluster level. Each replica either supports that level or halts before it applies the
+// entry.
 func (r *reconciler) raise(ctx context.Context) error {
 	want, have := r.meta.Level(), uint64(0)
 	r.log.Locked(func(s *queue.State) { have = s.Level() })
@@ -217,7 +216,7 @@ func (r *reconciler) raise(ctx context.Context) error {
 	}
 }
 
-// changes compares the queues that were heard of.
+// changes builds the plan for the noted queues.
 func (r *reconciler) changes(noted map[queue.ID]struct{}) (p plan) {
 	p.configure = make(map[queue.ID]queue.Settings)
 	r.meta.View(func(t *topology.Topology) {
@@ -240,9 +239,8 @@ func (r *reconciler) changes(noted map[queue.ID]struct{}) (p plan) {
 	return p
 }
 
-// differences compares all. A queue of the group that is not defined was deleted
-// only if its number is one that this node's definitions have already given:
-// they may be behind those of the node that had it made.
+// differences compares all queues. An undefined queue counts as deleted only if this node's definitions have already
+// assigned its ID, because they may lag behind the node that declared it.
 func (r *reconciler) differences(now time.Time) (p plan) {
 	missing, given := r.defined()
 	r.log.Locked(func(s *queue.State) {
@@ -275,8 +273,7 @@ func (r *reconciler) differences(now time.Time) (p plan) {
 	return p
 }
 
-// defined lists the queues that the group should have with their settings, and the
-// highest number that any queue was given so far.
+// defined returns the queues that the group should have, with their settings, and the highest queue ID assigned so far.
 func (r *reconciler) defined() (queues map[queue.ID]queue.Settings, given queue.ID) {
 	queues = make(map[queue.ID]queue.Settings)
 	r.meta.View(func(t *topology.Topology) {

@@ -15,8 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/transient"
 )
 
-// A change of a transient queue's settings, by a policy perhaps, makes no queue on nodes
-// that do not have it.
+// Changing a transient queue's settings, for example by a policy, does not create the queue on other nodes.
 func TestTransientQueuesChangeWhereTheyAre(t *testing.T) {
 	m := definedHere{topology.New()}
 	self := leader.EdgeID{Node: "a@1", Epoch: 1}
@@ -37,7 +36,8 @@ func TestTransientQueuesChangeWhereTheyAre(t *testing.T) {
 	}
 }
 
-// A leader looks at all its queues again while the group has others than are defined, or some are only coming or going.
+// A leader repeats the full comparison while the group differs from the definitions, or queues are being created or
+// deleted.
 func TestAllQueuesAreLookedAtWhileSomeComeOrGo(t *testing.T) {
 	m := definedHere{topology.New()}
 	self := leader.EdgeID{Node: "a@1", Epoch: 1}
@@ -100,12 +100,12 @@ func TestTheQueuesOfAGroupAtRestAreNotLookedAt(t *testing.T) {
 	}
 }
 
-// behind are definitions of a node that has no majority.
+// behind is the Meta of a node that cannot reach a majority.
 type behind struct{ definedHere }
 
 func (behind) Current(context.Context) error { return leader.ErrUnavailable }
 
-// A deletion may be committed late. Until it is known whether it was, its queue takes nothing.
+// A deletion may commit late, so its queue accepts no messages until the outcome is known.
 func TestAQueueStaysSealedWhileItsDeletionIsOpen(t *testing.T) {
 	top := topology.New()
 	for _, c := range []topology.Command{
@@ -125,7 +125,7 @@ func TestAQueueStaysSealedWhileItsDeletionIsOpen(t *testing.T) {
 		}
 	})
 	r.sealed[q.ID] = time.Now().Add(-time.Minute)
-	if err := r.pass(t.Context()); !errors.Is(err, leader.ErrUnavailable) { // there is no engine that could open it
+	if err := r.pass(t.Context()); !errors.Is(err, leader.ErrUnavailable) { // there is no engine to unseal it
 		t.Errorf("%v", err)
 	}
 }
@@ -140,7 +140,7 @@ func TestAQueueThatWasSeenSealedLeavesNothingBehind(t *testing.T) {
 	}
 }
 
-// tardyLog commits one entry in 10 ms.
+// tardyLog takes 10 ms to commit each entry.
 type tardyLog struct {
 	*transient.Log
 	next chan func()
@@ -157,7 +157,7 @@ func (l tardyLog) run() {
 	}
 }
 
-// Clients that delete many queues are not faster than the groups are rid of them.
+// Groups drop deleted queues as fast as clients can delete them.
 func TestDeletedQueuesAreForgottenTogether(t *testing.T) {
 	const queues = 1000
 	synctest.Test(t, func(t *testing.T) {

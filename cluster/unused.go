@@ -44,7 +44,7 @@ func newUnused(try func(ctx context.Context, id queue.ID, expired bool) error, l
 	return &unused{try: try, logger: logger, wake: make(chan struct{}, 1), known: make(map[queue.ID]*deletion)}
 }
 
-// add takes a queue; it never blocks.
+// add schedules a queue for deletion. It never blocks.
 func (u *unused) add(id queue.ID, expired bool) {
 	u.mu.Lock()
 	d := u.known[id]
@@ -77,7 +77,7 @@ func (u *unused) signal() {
 	}
 }
 
-// pop takes the next; it wakes another worker when there are more.
+// pop returns the next queue, and wakes another worker if more are ready.
 func (u *unused) pop() (id queue.ID, ok bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -93,7 +93,7 @@ func (u *unused) pop() (id queue.ID, ok bool) {
 	return id, true
 }
 
-// run works until ctx ends.
+// run deletes scheduled queues until ctx is canceled.
 func (u *unused) run(ctx context.Context) error {
 	var workers sync.WaitGroup
 	for range unusedWorkers {
@@ -134,7 +134,7 @@ func (u *unused) process(ctx context.Context, id queue.ID) {
 	case err == nil && d.again:
 		*d = deletion{expired: d.expired}
 		u.ready = append(u.ready, id)
-		return // to be popped by the caller
+		return // the calling worker pops it next
 	case err == nil || ctx.Err() != nil:
 		delete(u.known, id)
 		return

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// running runs an unused in virtual time and ends it.
+// runUnused runs an unused in virtual time, calls f, and stops it.
 func runUnused(t *testing.T, try func(context.Context, queue.ID, bool) error, f func(*unused)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -26,7 +26,7 @@ func runUnused(t *testing.T, try func(context.Context, queue.ID, bool) error, f 
 		f(u)
 		cancel()
 		<-ended
-		time.Sleep(time.Hour) // timers that were left do nothing
+		time.Sleep(time.Hour) // leftover timers must have no effect
 	})
 }
 
@@ -41,7 +41,7 @@ func TestAnUnusedQueueIsTriedUntilItIsDeleted(t *testing.T) {
 		}
 		return nil
 	}, func(u *unused) {
-		for range 50 { // an engine tells again and again
+		for range 50 { // an engine reports the queue repeatedly
 			u.add(1, false)
 			time.Sleep(5 * time.Second)
 		}
@@ -66,12 +66,12 @@ func TestAQueueThatBecomesUnusedWhileItIsLookedAtIsLookedAtAgain(t *testing.T) {
 		mu.Lock()
 		tries++
 		mu.Unlock()
-		time.Sleep(time.Second) // finds that it is used
+		time.Sleep(time.Second) // this attempt finds the queue in use
 		return nil
 	}, func(u *unused) {
 		u.add(1, false)
 		time.Sleep(time.Millisecond)
-		u.add(1, false) // not any more
+		u.add(1, false) // the queue becomes unused again
 		time.Sleep(10 * time.Second)
 	})
 	if tries != 2 {

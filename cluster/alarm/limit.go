@@ -8,20 +8,20 @@ import (
 	"strings"
 )
 
-// Limit is a number of bytes, or a part of the memory that the node may use.
+// Limit is a number of bytes, or a fraction of the memory that the node may use.
 type Limit struct {
 	Relative bool
-	Fraction float64 // of the memory; if Relative
-	Bytes    uint64  // if not
+	Fraction float64 // used if Relative is set
+	Bytes    uint64  // used if Relative is not set
 }
 
-// The limits of a node that was not told otherwise: RabbitMQ's.
+// The default limits, which are the same as RabbitMQ's.
 var (
 	DefaultWatermark     = Limit{Relative: true, Fraction: 0.6}
 	DefaultDiskFreeLimit = Limit{Bytes: 50_000_000}
 )
 
-// Of is the limit in bytes where memory is total.
+// Of returns the limit in bytes, given the total memory.
 func (l Limit) Of(total uint64) uint64 {
 	if !l.Relative {
 		return l.Bytes
@@ -29,7 +29,7 @@ func (l Limit) Of(total uint64) uint64 {
 	return uint64(math.Min(l.Fraction*float64(total), math.MaxInt64))
 }
 
-// String is what ParseWatermark and ParseDiskFreeLimit read.
+// String formats the limit so that ParseWatermark and ParseDiskFreeLimit can parse it.
 func (l Limit) String() string {
 	if l.Relative {
 		s := strconv.FormatFloat(l.Fraction, 'f', -1, 64)
@@ -54,12 +54,12 @@ func ParseWatermark(s string) (Limit, error) {
 	return Limit{}, fmt.Errorf("%w: %q must be a fraction between 0.0 and 1.0, or a size such as 2GB", errLimit, s)
 }
 
-// ParseDiskFreeLimit reads a number of bytes, or a multiple of the memory, which has a decimal point.
+// ParseDiskFreeLimit parses a size, or a multiple of the total memory. A multiple must have a decimal point.
 func ParseDiskFreeLimit(s string) (Limit, error) {
 	if b, err := ParseBytes(s); err == nil && b > 0 {
 		return Limit{Bytes: b}, nil
 	} else if err == nil {
-		return Limit{Relative: true}, nil // no limit, which the zero Limit is not
+		return Limit{Relative: true}, nil // disables the limit; the zero Limit would select the default
 	}
 	if f, err := strconv.ParseFloat(s, 64); err == nil && f >= 0 && f <= 1<<20 && strings.Contains(s, ".") {
 		return Limit{Relative: true, Fraction: f}, nil
@@ -67,8 +67,8 @@ func ParseDiskFreeLimit(s string) (Limit, error) {
 	return Limit{}, fmt.Errorf("%w: %q must be a size such as 50MB, or a multiple of total memory such as 1.0", errLimit, s)
 }
 
-// units are those of RabbitMQ's configuration, in lower case: since its version
-// 3.13 a bare letter is decimal, as in Kubernetes.
+// units holds RabbitMQ's size units, in lowercase. Since RabbitMQ 3.13 a bare letter is a decimal unit, as in
+// Kubernetes.
 var units = map[string]uint64{
 	"":  1,
 	"k": 1e3, "kb": 1e3, "m": 1e6, "mb": 1e6, "g": 1e9, "gb": 1e9, "t": 1e12, "tb": 1e12, "p": 1e15, "pb": 1e15,
@@ -76,7 +76,7 @@ var units = map[string]uint64{
 	"ti": 1 << 40, "tib": 1 << 40, "pi": 1 << 50, "pib": 1 << 50,
 }
 
-// ParseBytes reads a whole number with one of RabbitMQ's units, or none.
+// ParseBytes parses an integer with an optional RabbitMQ size unit.
 func ParseBytes(s string) (uint64, error) {
 	digits := strings.TrimRightFunc(s, func(r rune) bool { return r < '0' || r > '9' })
 	unit, ok := units[strings.ToLower(s[len(digits):])]

@@ -15,21 +15,21 @@ import (
 	"time"
 )
 
-// Machine measures the real process. Root stands for "/" (tests bring their own);
-// Folders are those that the process writes to. It is for one goroutine.
+// Machine measures the real process. Root is the root file system, which tests replace. Folders lists the directories
+// that the process writes to. Machine is not safe for concurrent use.
 type Machine struct {
 	Root    fs.FS
 	Folders []string
 	Total   uint64 // memory that the process may use; 0: use the machine's memory and the cgroup limits
 
-	total    uint64 // as found last
+	total    uint64 // cached total memory
 	measured time.Time
 }
 
-// totalEvery is how often the limits of the memory are read: a dozen files.
+// totalEvery is how often the memory limits are reread, which takes about a dozen files.
 const totalEvery = 10 * time.Second
 
-// NewMachine measures this process and the file systems of its folders.
+// NewMachine returns a Machine for this process and the file systems of the given directories.
 func NewMachine(folders ...string) *Machine { return &Machine{Root: os.DirFS("/"), Folders: folders} }
 
 // Memory returns the resident set size of the process and the memory that it may use: the lowest of
@@ -142,12 +142,12 @@ func (m *Machine) cgroupLimit() uint64 {
 	return limit
 }
 
-// leastUpwards reads a limit of a group and of all that it is in.
+// leastUpwards returns the lowest limit of a cgroup and its ancestors.
 func (m *Machine) leastUpwards(mount, group, file string) uint64 {
 	limit := uint64(math.MaxUint64)
 	for dir := path.Clean("/" + group); ; dir = path.Dir(dir) {
 		if b, err := fs.ReadFile(m.Root, path.Join(mount, dir, file)); err == nil {
-			if n, err := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 64); err == nil && n > 0 { // else: max
+			if n, err := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 64); err == nil && n > 0 { // "max" means unlimited
 				limit = min(limit, n)
 			}
 		}

@@ -48,7 +48,7 @@ func TestThisMachineIsMeasured(t *testing.T) {
 	if free, err := m.DiskFree(); err != nil || free == 0 {
 		t.Errorf("free disk: %d, %v", free, err)
 	}
-	if free, err := NewMachine(t.TempDir(), "/proc").DiskFree(); err != nil || free != 0 { // that one has no room
+	if free, err := NewMachine(t.TempDir(), "/proc").DiskFree(); err != nil || free != 0 { // /proc has no free space
 		t.Errorf("free disk of two, of which one is full: %d, %v", free, err)
 	}
 	if _, err := NewMachine("/nowhere").DiskFree(); err == nil {

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// measureEvery is how often a node measures itself.
+	// measureEvery is how often a node measures its memory and disk.
 	measureEvery = time.Second
 	// fastestFill is the assumed maximum rate, in bytes per second, at which publishers add to a node's memory. A
 	// node with less free memory than that could be killed between two measurements, so it checks its memory in
@@ -27,54 +27,54 @@ const (
 	reportTTL = 4 * time.Second
 )
 
-// Resources are what a node measures of itself.
+// Resources measures a node's memory and disk.
 type Resources interface {
-	// Memory is what the process uses, as the kernel counts it, and what it may use.
+	// Memory returns the process's memory usage, as the kernel counts it, and its limit.
 	Memory() (used, total uint64, err error)
-	// DiskFree is what can still be written to each of the node's disks.
+	// DiskFree returns the free space of the node's fullest disk.
 	DiskFree() (uint64, error)
 }
 
-// Config is what Alarms are made of. Zero values of the limits are the defaults.
+// Config configures Alarms. Zero limits select the defaults.
 type Config struct {
 	Self      string // ServerID
 	Resources Resources
 
-	Watermark     Limit // memory beyond it is an alarm
-	DiskFreeLimit Limit // free disk below it is one
-	// DiskNeeded is what the node needs on its disk to go on; a limit of free disk, if
-	// there is one, counts as so much at least.
+	Watermark     Limit // higher memory usage raises an alarm
+	DiskFreeLimit Limit // less free disk space raises an alarm
+	// DiskNeeded is the free space that the node needs to keep running. It is the minimum for DiskFreeLimit, unless
+	// that is disabled.
 	DiskNeeded uint64
 
 	// Tell is called when this node's own alarms change. It must send them to the other nodes and keep repeating
 	// them. It must not block.
 	Tell func(Kind)
-	// Locate finds who leads a queue's group, or holds it in memory, and all who
-	// store its messages. "" is a leader that is not known.
+	// Locate returns a queue's leader (the home node for a transient queue) and all nodes that store its messages.
+	// leader is empty if it is unknown.
 	Locate func(queue.ID) (leader string, replicas []string, ok bool)
-	// MemoryLimit, if set, hears the watermark in bytes, first when Run begins.
+	// MemoryLimit, if set, is called with the watermark in bytes when Run starts and when the watermark changes.
 	MemoryLimit func(bytes uint64)
 	Logger      *slog.Logger
 }
 
-// Status is what a node last measured, and where it draws the line.
+// Status holds a node's latest measurements and its limits.
 type Status struct {
 	MemoryUsed, MemoryTotal, MemoryLimit uint64
 	DiskFree, DiskTotal, DiskFreeLimit   uint64
-	Watermark, DiskLimit                 Limit // as they were set
+	Watermark, DiskLimit                 Limit // as configured
 	Alarms                               Kind
 }
 
-// Alarms are those of all nodes, as this one knows them.
+// Alarms is this node's view of the resource alarms of all nodes.
 type Alarms struct {
 	cfg Config
 	// alarmed is nil while no node has an alarm. Every publish checks it.
 	alarmed atomic.Pointer[alarmedNodes]
-	measure chan struct{} // a limit was changed
+	measure chan struct{} // signals that a limit has changed
 
 	mu     sync.Mutex
 	status Status
-	failed map[string]string // what could not be measured, and why
+	failed map[string]string // the error for each resource that could not be measured
 	others map[string]report
 }
 
@@ -90,7 +90,7 @@ type alarmedNodes struct {
 	changed chan struct{} // closed when this set is replaced, which happens within a second
 }
 
-// New makes Alarms; Run measures.
+// New returns an Alarms. Measuring starts with Run.
 func New(cfg Config) (*Alarms, error) {
 	if cfg.Self == "" || cfg.Resources == nil || cfg.Locate == nil {
 		return nil, errors.New("alarm: Self, Resources and Locate are required")
@@ -278,7 +278,7 @@ func (a *Alarms) Gone(serverID string) { a.Heard(serverID, None) }
 // SetWatermark changes the memory watermark of this node until it restarts.
 func (a *Alarms) SetWatermark(l Limit) { a.set(func(s *Status) { s.Watermark = l }) }
 
-// SetDiskFreeLimit changes the limit of free disk of this node until it restarts.
+// SetDiskFreeLimit changes this node's free disk space limit until it restarts.
 func (a *Alarms) SetDiskFreeLimit(l Limit) { a.set(func(s *Status) { s.DiskLimit = l }) }
 
 func (a *Alarms) set(change func(*Status)) {
@@ -291,7 +291,7 @@ func (a *Alarms) set(change func(*Status)) {
 	}
 }
 
-// Status is what this node last measured.
+// Status returns this node's latest measurements.
 func (a *Alarms) Status() Status {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// gauge is a machine as a test wants it.
+// gauge is a Resources whose values the test sets.
 type gauge struct {
 	mu                sync.Mutex
 	used, total, free uint64
@@ -38,8 +38,8 @@ func (g *gauge) set(used, free uint64) {
 	g.used, g.free = used, free
 }
 
-// The places of the queues: 1 is led by self and replicated to a and b, 2 is led
-// by a, 3 is in a's memory, 4 in self's, 5 has a leader that nobody knows.
+// locate places the test queues. Queue 1 is led by self and replicated to a and b. Queue 2 is led by a. Queues 3 and 4
+// are transient, on a and self. The leader of queue 5 is unknown.
 func locate(id queue.ID) (leader string, replicas []string, ok bool) {
 	all := []string{"self", "a", "b"}
 	switch id {
@@ -80,7 +80,7 @@ func run(t *testing.T, g *gauge, test func(t *testing.T, a *Alarms, told *[]Kind
 	})
 }
 
-// second lets a second pass, and Run look.
+// second advances time by one second and lets Run measure.
 func second() {
 	time.Sleep(time.Second)
 	synctest.Wait()
@@ -156,9 +156,9 @@ func TestAMajorityOfTheReplicasHoldsBackAQueue(t *testing.T) {
 			}
 		}
 		check(nil)
-		a.Heard("a", Disk) // leads queue 2 and keeps queue 3
+		a.Heard("a", Disk) // a leads queue 2 and hosts queue 3
 		check(map[queue.ID]string{2: "low on disk", 3: "low on disk"})
-		a.Heard("b", Memory) // and now two of three replicas
+		a.Heard("b", Memory) // now two of three replicas have an alarm
 		check(map[queue.ID]string{1: "low on disk & memory", 2: "low on disk & memory", 3: "low on disk", 5: "low on disk & memory"})
 		a.Gone("a")
 		check(nil)
@@ -233,7 +233,7 @@ func TestLimitsCanBeChanged(t *testing.T) {
 	})
 }
 
-// A limit below what the node needs to go on would be no warning.
+// A limit below the space that the node needs would raise the alarm too late.
 func TestTheDiskLimitIsAtLeastWhatTheNodeNeeds(t *testing.T) {
 	g := &gauge{used: 1, total: 1000, free: 149}
 	for _, c := range []struct {

@@ -53,7 +53,7 @@ type Config struct {
 	Replicas  func(group uint64) []string
 	Conn      func(serverID string) (*grpc.ClientConn, error)
 	NodeName  func(serverID string) string
-	DiskAlarm func() bool // of this node
+	DiskAlarm func() bool // reports whether this node has a disk alarm
 	// Groups lists all queue groups, and Defined reports whether a queue is in the definitions. Only Cut uses them.
 	Groups  func() []uint64
 	Defined func(queue.ID) bool

@@ -22,23 +22,23 @@ type attachment struct {
 	e      *Edge
 	target Target
 	wake   chan struct{}
-	stop   context.CancelFunc // ends run; under e.mu until it runs
+	stop   context.CancelFunc // stops run; guarded by e.mu until run starts
 
 	events sync.Mutex
 
 	mu             sync.Mutex
-	over           bool // its home is gone: nobody subscribes any more
+	over           bool // the home node is gone, so new subscriptions fail
 	subs           map[uint64]*subscription
 	work           []*subscription // subscriptions with requests to send
-	urgent         bool            // something waits that should not wait for a Settled
-	number         uint64          // of the last settlement
+	urgent         bool            // a pending request should not wait for a Settled event
+	number         uint64          // number of the last settlement
 	unsettled      []leader.Settle // sent or about to be sent, and not committed; ordered by number
-	rests          bool            // acknowledgements gather, see settleRest
+	rests          bool            // acknowledgements are being batched; see settleRest
 	returns        bool            // work includes a requeue or a rejection, whose message another consumer may be waiting for
 	link           *consumeLink
 	pendingCancels map[uint64]struct{} // released consumers whose cancellation the engine has not confirmed
-	term           uint64              // the highest that a leader has shown
-	releasing      int                 // subscriptions in that state
+	term           uint64              // highest term seen from a leader
+	releasing      int                 // number of subscriptions in the releasing state
 	progress       chan struct{}       // see progressing
 }
 
@@ -54,8 +54,9 @@ type consumeLink struct {
 	pings  []time.Time   // when the unanswered pings were sent; guarded by the attachment's mu
 }
 
-// settleRest is how long acknowledgements gather once earlier ones are committed. Each commit costs a write and a
-// sync on every replica, and publishes wait behind it. The first after a pause, and what is urgent, do not wait.
+// settleRest is how long acknowledgements are batched after earlier ones are committed. Each commit costs a write and a
+// sync on every replica, and delays publishes. Urgent requests and the first acknowledgement after a pause are sent
+// immediately.
 const settleRest = 20 * time.Millisecond
 
 func (l *consumeLink) fail() { l.once.Do(func() { close(l.broken) }) }
@@ -69,7 +70,7 @@ func newAttachment(e *Edge, t Target) *attachment {
 
 func (a *attachment) signal() { wait.Signal(a.wake) }
 
-// busy tells whether a leader is needed. The caller holds mu.
+// busy reports whether the attachment needs a leader. The caller holds mu.
 func (a *attachment) busy() bool { return len(a.subs) > 0 || len(a.unsettled) > 0 }
 
 // add begins a subscription.
@@ -77,14 +78,14 @@ func (a *attachment) add(s *subscription) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.over {
-		return leader.ErrNoQueue // as abandon answers
+		return leader.ErrNoQueue // the same error that abandon reports
 	}
 	a.subs[s.id] = s
 	a.queue(s, true)
 	return nil
 }
 
-// run keeps the attachment attached while it is needed, until ctx ends or its home is gone.
+// run keeps the attachment connected while it is needed, until ctx is canceled or its home node is gone.
 func (a *attachment) run(ctx context.Context) {
 	for tries := 0; ctx.Err() == nil; {
 		a.mu.Lock()
@@ -120,8 +121,8 @@ func (a *attachment) run(ctx context.Context) {
 	}
 }
 
-// use tells link's engine what is held and asked for, then passes on what
-// comes, until it breaks.
+// use resumes the subscriptions and their unacknowledged messages over link, and then forwards requests until the link
+// breaks.
 func (a *attachment) use(ctx context.Context, link *consumeLink) {
 	a.events.Lock()
 	a.mu.Lock()
@@ -200,7 +201,7 @@ func (a *attachment) resumption() []leader.Request {
 		case s.state == subscribing:
 			after = append(after, s.startRequest())
 			continue
-		case s.state == getting: // what an earlier Get took and nobody saw goes back first
+		case s.state == getting: // a message that an earlier Get took but never delivered is requeued first
 			after = append(after, s.startRequest())
 		case s.state == cancelling:
 			after = append(after, leader.Cancel{Sub: id})
@@ -208,7 +209,7 @@ func (a *attachment) resumption() []leader.Request {
 		requests = append(requests, leader.Resume{
 			Sub: id, Queue: s.queue, Consumer: consumer, Cancelled: s.state != consuming, Held: a.unackedBy(s),
 			Get: s.sink == nil, Active: s.active && s.state == consuming})
-		a.queue(s, true) // it may be due for its release
+		a.queue(s, true) // its release may be pending
 	}
 	for _, settle := range a.unsettled {
 		requests = append(requests, settle)
@@ -231,7 +232,7 @@ func (a *attachment) unackedBy(s *subscription) (spans []leader.Span) {
 	return spans
 }
 
-// appendSpan adds a delivery, to the last span if it follows that.
+// appendSpan adds a delivery to spans, and extends the last span if possible.
 func appendSpan(spans []leader.Span, seq uint64, returned uint32) []leader.Span {
 	if n := len(spans); n > 0 && spans[n-1].Last+1 == seq && spans[n-1].Returned == returned {
 		spans[n-1].Last = seq
@@ -240,8 +241,8 @@ func appendSpan(spans []leader.Span, seq uint64, returned uint32) []leader.Span 
 	return append(spans, leader.Span{First: seq, Last: seq, Returned: returned})
 }
 
-// flush lists what is to be told now. Settlements gather while earlier ones
-// are not committed, unless something urgent waits.
+// flush returns the requests to send now. Settlements accumulate while earlier ones are uncommitted, unless an urgent
+// request is pending.
 func (a *attachment) flush() []leader.Request {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -257,7 +258,7 @@ func (a *attachment) flush() []leader.Request {
 	return requests
 }
 
-// event takes what link's engine says.
+// event handles an event from the engine behind link.
 func (a *attachment) event(link *consumeLink, ev leader.Event) {
 	a.events.Lock()
 	defer a.events.Unlock()
@@ -358,7 +359,7 @@ func (a *attachment) rested() {
 	}
 }
 
-// queue puts s among those with something to tell. The caller holds mu.
+// queue marks s as having requests to send. The caller holds mu.
 func (a *attachment) queue(s *subscription, urgent bool) {
 	if !s.queued {
 		s.queued = true
@@ -370,8 +371,8 @@ func (a *attachment) queue(s *subscription, urgent bool) {
 	}
 }
 
-// announced hears that node leads the group in term. It reports whether the
-// attachment will resume there.
+// announced handles the announcement that node leads the group in term. It reports whether the attachment will resume
+// there.
 func (a *attachment) announced(node string, term uint64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -381,7 +382,7 @@ func (a *attachment) announced(node string, term uint64) bool {
 	return a.busy()
 }
 
-// abandon tells the consumers of a transient queue whose node is gone.
+// abandon cancels all consumers, because the node of their transient queues is gone.
 func (a *attachment) abandon() {
 	a.events.Lock()
 	defer a.events.Unlock()

@@ -12,11 +12,11 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// operateTimeout bounds one attempt to move messages, which wait for other queues.
+// operateTimeout limits one attempt to move messages, which has to wait for the destination queues.
 const operateTimeout = 5 * time.Second
 
-// Browse looks at messages where their queue is led. filter is for Config.Match there; ""
-// matches all.
+// Browse reads messages on the queue's leader without consuming them. The leader passes filter to Config.Match. An
+// empty filter matches all messages.
 func (e *Edge) Browse(ctx context.Context, id queue.ID, b leader.Browse, filter string) (s leader.Sight, err error) {
 	r, err := e.call(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_Browse{Browse: &pb.BrowseCall{
 		After: b.After, Letters: b.Letters, Held: b.Held, Limit: uint32(b.Limit), Bytes: uint64(b.Bytes), Filter: filter,
@@ -35,8 +35,8 @@ func (e *Edge) Browse(ctx context.Context, id queue.ID, b leader.Browse, filter 
 	return s, nil
 }
 
-// Operate drops or moves messages where their queue is led. When an attempt is not answered
-// the next does not count what it did.
+// Operate drops or moves messages on the queue's leader. If the response to an attempt is lost, the retry does not
+// count the messages that the attempt handled.
 func (e *Edge) Operate(ctx context.Context, id queue.ID, o leader.Operation) (leader.Operated, error) {
 	call := &pb.OperateCall{Numbers: o.Numbers, Letters: o.Letters}
 	if d := o.To; d != nil {

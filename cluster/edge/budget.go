@@ -27,10 +27,10 @@ type waiter struct {
 	timedOut bool          // set before over is closed
 }
 
-// fits tells whether n bytes are let in now. The caller holds mu.
+// fits reports whether n more bytes can be admitted. The caller holds mu.
 func (b *budget) fits(n int) bool { return b.used == 0 || b.used+n <= b.limit }
 
-// take takes n bytes if that can be at once. The caller holds mu.
+// take acquires n bytes if that is possible without waiting. The caller holds mu.
 func (b *budget) take(n int) bool {
 	if len(b.waiters) > 0 || !b.fits(n) {
 		return false
@@ -64,7 +64,7 @@ func (b *budget) acquire(ctx context.Context, n int, mayFail bool) error {
 	defer b.mu.Unlock()
 	if i := slices.Index(b.waiters, t); i >= 0 {
 		b.waiters = slices.Delete(b.waiters, i, i+1)
-	} else if !t.timedOut { // let in at the same moment
+	} else if !t.timedOut { // it was admitted concurrently
 		b.used -= n
 	}
 	b.admit()

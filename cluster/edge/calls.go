@@ -11,14 +11,14 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// Counts counts a queue's messages and consumers at its leader, for queue.declare:
-// an unused queue lives longer for it.
+// Counts returns a queue's message and consumer counts from its leader, for queue.declare. It counts as use of the
+// queue, and so postpones its expiry.
 func (e *Edge) Counts(ctx context.Context, id queue.ID) (leader.Counts, error) {
 	r, err := e.call(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_Counts{Counts: true}})
 	return fromCounts(r), err
 }
 
-// Observe counts as Counts does, for listings: an unused queue stays so.
+// Observe is like Counts, but does not count as use of the queue. It is for listings.
 func (e *Edge) Observe(ctx context.Context, id queue.ID) (leader.Counts, error) {
 	r, err := e.call(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_Observe{Observe: true}})
 	return fromCounts(r), err
@@ -76,8 +76,8 @@ func (e *Edge) ForgetQueue(ctx context.Context, id queue.ID, t Target) error {
 	return err
 }
 
-// call asks the leader of a queue, looking for it until ctx ends. Every call
-// may be repeated: a purge or a seal that was done and not answered is done again.
+// call sends a request to a queue's leader, and retries until ctx is canceled. Any call may be repeated: a purge or a
+// seal whose response was lost runs again.
 func (e *Edge) call(ctx context.Context, id queue.ID, r *pb.CallRequest) (*pb.CallReply, error) {
 	t, ok := e.target(id)
 	if !ok {
@@ -123,7 +123,7 @@ func (e *Edge) callCounting(ctx context.Context, id queue.ID, r *pb.CallRequest)
 	return e.retryCall(ctx, t, id, r)
 }
 
-// tryTimeout bounds one attempt: a leader that died silently answers nothing.
+// tryTimeout limits one attempt, because a leader that died silently never responds.
 const tryTimeout = 1500 * time.Millisecond
 
 func (e *Edge) try(ctx context.Context, t Target, r *pb.CallRequest) (*pb.CallReply, error) {
@@ -153,7 +153,7 @@ func (e *Edge) try(ctx context.Context, t Target, r *pb.CallRequest) (*pb.CallRe
 	return pb.NewEdgeClient(conn).Call(ctx, r)
 }
 
-// callEngine does one thing at an engine of this process.
+// callEngine executes a call on an engine in this process.
 func (e *Edge) callEngine(ctx context.Context, engine *leader.Engine, r *pb.CallRequest) (*pb.CallReply, error) {
 	id := queue.ID(r.Queue)
 	reply := &pb.CallReply{}

@@ -74,7 +74,7 @@ func deliverySize(d *leader.Delivery) int {
 		protowire.SizeBytes(len(m.Properties)) + protowire.SizeBytes(len(m.Body))
 }
 
-// reader takes deliveries apart. Names that repeat are not copied again.
+// reader decodes deliveries. It reuses the strings of repeated names.
 type reader struct {
 	b             []byte
 	exchange, key string
@@ -157,7 +157,7 @@ func (r *reader) delivery() (d leader.Delivery, err error) {
 // maxExpectedDeliveries limits the list that decodeDeliveries allocates in advance.
 const maxExpectedDeliveries = 1024
 
-// decodeDeliveries takes b apart; the deliveries point into it.
+// decodeDeliveries decodes b. The deliveries alias b.
 func decodeDeliveries(b []byte) ([]leader.Delivery, error) {
 	r := reader{b: b}
 	var list []leader.Delivery
@@ -175,7 +175,7 @@ func decodeDeliveries(b []byte) ([]leader.Delivery, error) {
 	return list, nil
 }
 
-// The errors of broker/leader by number, for travelling.
+// outcomes maps wire codes to the errors of broker/leader.
 var outcomes = []error{
 	1:  leader.ErrNoQueue,
 	2:  leader.ErrExclusive,
@@ -295,7 +295,7 @@ func fromConsumer(c *pb.Consumer) leader.Consumer {
 // as the Cancelled that follows, because leaders that predate pings respond to that in the same way.
 const pingSub = 0
 
-// toRequest and fromRequest carry broker/leader's requests over the wire.
+// toRequest converts a request of broker/leader to its wire form. fromRequest is its inverse.
 func toRequest(r leader.Request) *pb.ConsumeRequest {
 	switch r := r.(type) {
 	case leader.Subscribe:

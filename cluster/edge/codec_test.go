@@ -110,7 +110,7 @@ func TestCountsRoundTrip(t *testing.T) {
 	}
 }
 
-// What another node sends is not trusted to be whole.
+// Requests from another node may be malformed.
 func FuzzRequests(f *testing.F) {
 	for _, r := range []leader.Request{
 		leader.Resume{Sub: 1, Queue: 2, Consumer: leader.Consumer{Tag: "t", Since: time.Unix(7, 0)}, Active: true, Held: []leader.Span{{First: 1, Last: 3}}},

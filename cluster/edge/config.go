@@ -15,12 +15,11 @@ import (
 	"github.com/warrenmq/warren/cluster/tick"
 )
 
-// Target is where a queue is served: a replicated group, wherever it is led,
-// or the transient queues of one node.
+// Target identifies where a queue is served: a replicated group, or the transient queues of one node.
 type Target struct {
-	Group uint64 // 0: transient
+	Group uint64 // 0 for transient queues
 	Home  string // ServerID of a transient queue's node
-	Epoch uint64 // boot count of the home's process that the queue lives in
+	Epoch uint64 // epoch of the process on Home that holds the queue
 	// Moves and Hops are used only for publishing. Messages that are dead-lettered from a transient queue get separate
 	// sessions, because they must not wait for memory behind other publishes. Moves selects those that stay in this
 	// node's memory. Hops groups those that go to another node by how often they were dead-lettered, and that node
@@ -29,13 +28,11 @@ type Target struct {
 	Hops  uint8
 }
 
-// Local is what this node serves itself.
+// Local gives access to the groups on this node.
 type Local interface {
-	// Engine is the engine of a group that is led here, with the term it leads
-	// in; group 0 are this node's transient queues.
+	// Engine returns the engine and term of a group that this node leads. Group 0 holds this node's transient queues.
 	Engine(group uint64) (e *leader.Engine, term uint64, ok bool)
-	// Leader tells what this node knows of a group's leader; hosted is false
-	// when it has no replica.
+	// Leader returns a group's leader as this node knows it. hosted is false if this node has no replica.
 	Leader(group uint64) (serverID string, hosted bool)
 }
 
@@ -44,10 +41,10 @@ type Conns interface {
 	Conn(serverID string) (*grpc.ClientConn, error)
 }
 
-// Config is what an Edge is made of.
+// Config configures an Edge.
 type Config struct {
 	Self    leader.EdgeID
-	Session queue.Session // of this process
+	Session queue.Session // identifies this process as a publisher
 	Local   Local
 	Conns   Conns
 	// Locate finds where a queue is served; false when no such queue is known.
@@ -60,15 +57,15 @@ type Config struct {
 	// AnyGroup returns a queue group that can record the decision of a transaction over transient queues only. If it
 	// is nil or finds none, that decision is lost when one of their nodes fails.
 	AnyGroup func() (group uint64, ok bool)
-	// Caller finds who sent an RPC.
+	// Caller returns the sender of an RPC.
 	Caller func(context.Context) (leader.EdgeID, bool)
-	// Match reads a filter of messages that are browsed. Nil: none is known.
+	// Match compiles a filter for Browse. If it is nil, filters are not supported.
 	Match func(filter string) (func(*queue.Message) bool, error)
-	// UnconfirmedBytes bounds what one group's session keeps unanswered:
-	// beyond it Publish blocks. Default 16 MiB.
+	// UnconfirmedBytes limits the unconfirmed data in one group's session. Beyond it, Publish blocks. The default is 16
+	// MiB.
 	UnconfirmedBytes int
-	// PublishTimeout is how long a message may be unanswered whose publisher hears of failures: then it
-	// has failed. Default 30 s; negative: for ever.
+	// PublishTimeout is how long a message may go without a response before it fails. It applies only if the publisher
+	// can be notified of the failure. The default is 30 s, and a negative value disables it.
 	PublishTimeout time.Duration
 	Logger         *slog.Logger
 }
@@ -95,15 +92,15 @@ type Edge struct {
 
 	mu          sync.RWMutex
 	targets     map[queue.ID]Target
-	forgets     uint64 // how often any of targets was forgotten
+	forgets     uint64 // counts the invalidations of targets
 	sessions    map[Target]*session
 	attachments map[Target]*attachment
-	ctx         context.Context // of Run; nil before
+	ctx         context.Context // Run's context; nil before Run
 	running     sync.WaitGroup
 
 	ended     bool
-	subs      uint64 // last subscription number given
-	over      uint64 // sessions that have ended with their homes
+	subs      uint64 // last assigned subscription number
+	over      uint64 // number of sessions that ended because their home node was gone
 	deletions pendingDeletions
 }
 
@@ -120,7 +117,7 @@ func New(cfg Config) *Edge {
 	}
 }
 
-// Run lets sessions and attachments live until ctx ends.
+// Run runs the sessions and attachments until ctx is canceled.
 func (e *Edge) Run(ctx context.Context) error {
 	e.mu.Lock()
 	e.ctx = ctx
@@ -139,20 +136,19 @@ func (e *Edge) Run(ctx context.Context) error {
 	return nil
 }
 
-// start lets run live until Run ends, or stop is called. The caller holds mu.
+// start calls run in a goroutine, which is canceled by stop or when Run returns. The caller holds mu.
 func (e *Edge) start(run func(context.Context)) (stop context.CancelFunc) {
 	ctx, stop := context.WithCancel(e.ctx)
 	e.running.Go(func() { run(ctx) })
 	return stop
 }
 
-// followEvery is how often links are held against what this node's replicas
-// know of their leaders, and homes against who is alive.
+// followEvery is how often links are checked against the leaders that the local replicas know, and home nodes for
+// liveness.
 const followEvery = 400 * time.Millisecond
 
-// follow gives up links to nodes that lead no more, and what leads to homes that are
-// gone, until ctx ends. A node that died silently breaks no connection, and a new
-// leader's announcement can be lost.
+// follow periodically closes links to former leaders, and ends the sessions and attachments of dead home nodes. Polling
+// is needed because a silent failure breaks no connection, and a new leader's announcement can be lost.
 func (e *Edge) follow(ctx context.Context) {
 	for {
 		select {
@@ -178,8 +174,8 @@ func (e *Edge) follow(ctx context.Context) {
 	}
 }
 
-// Forget drops what is remembered of a deleted queue, and confirms what was
-// published to it while it was being deleted.
+// Forget drops the cached target of a deleted queue, and confirms the messages that were published to it during its
+// deletion.
 func (e *Edge) Forget(id queue.ID) {
 	e.mu.Lock()
 	delete(e.targets, id)
@@ -188,7 +184,8 @@ func (e *Edge) Forget(id queue.ID) {
 	e.deletions.gone(id)
 }
 
-// ForgetAll is for definitions that come anew: nobody says which queues are gone.
+// ForgetAll drops all cached targets. It is called when the definitions are reset, which does not list the deleted
+// queues.
 func (e *Edge) ForgetAll() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -196,8 +193,8 @@ func (e *Edge) ForgetAll() {
 	e.forgets++
 }
 
-// target finds where a queue is served. It never changes in a queue's life, so it is remembered,
-// unless the queue may have gone right after it was found.
+// target returns where a queue is served. That never changes, so it is cached, unless the queue may have been deleted
+// during the lookup.
 func (e *Edge) target(id queue.ID) (Target, bool) {
 	e.mu.RLock()
 	t, ok := e.targets[id]
@@ -261,7 +258,7 @@ func (e *Edge) attachment(t Target) (*attachment, error) {
 	return a, nil
 }
 
-// leaderOf finds the node that serves t now, as far as anybody knows.
+// leaderOf returns the node that is currently believed to serve t.
 func (e *Edge) leaderOf(ctx context.Context, t Target) (string, error) {
 	if t.Group == 0 {
 		if e.homeGone(t) {
@@ -279,7 +276,7 @@ func (e *Edge) leaderOf(ctx context.Context, t Target) (string, error) {
 	return e.queryLeader(ctx, t.Group)
 }
 
-// pause waits a moment before another try; false when ctx has ended.
+// pause waits before a retry, with exponential backoff. It returns false if ctx is canceled.
 func pause(ctx context.Context, tries int) bool {
 	return wait.Sleep(ctx, min(10*time.Millisecond<<min(tries, 5), 200*time.Millisecond))
 }

@@ -24,7 +24,7 @@ func (a *attachment) connect(ctx context.Context) (*consumeLink, error) {
 	return a.connectRemote(ctx, node)
 }
 
-// outletFunc makes a function an outlet.
+// outletFunc adapts a function to leader.Outlet.
 type outletFunc func(leader.Event)
 
 func (f outletFunc) Send(ev leader.Event) { f(ev) }
@@ -73,7 +73,7 @@ func (a *attachment) connectRemote(ctx context.Context, node string) (*consumeLi
 	}
 	var first *pb.ConsumeEvent
 	if err == nil {
-		first, err = stream.Recv() // the engine's term, or why not
+		first, err = stream.Recv() // the engine's term, or the reason for the refusal
 	}
 	if err != nil {
 		cancel()

@@ -6,10 +6,10 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// errHomeGone: a transient queue's node has ended, and the queue with it.
+// errHomeGone means that a transient queue was lost because its node has stopped.
 var errHomeGone = errors.New("the node that hosted the queue is down")
 
-// homeGone tells whether t are the transient queues of a process that is gone.
+// homeGone reports whether t refers to the transient queues of a process that has exited.
 func (e *Edge) homeGone(t Target) bool {
 	home := leader.EdgeID{Node: t.Home, Epoch: t.Epoch}
 	return t.Group == 0 && home != e.cfg.Self && !e.cfg.HomeAlive(home)
@@ -43,7 +43,7 @@ func (e *Edge) endGone() {
 	}
 }
 
-// end gives s up for good. Should its home be there after all, there is another session for it.
+// end permanently abandons s. If its home node turns out to be alive, a new session is created.
 func (s *session) end() {
 	e := s.e
 	e.mu.Lock()
@@ -56,7 +56,7 @@ func (s *session) end() {
 	s.abandon()
 }
 
-// end gives a up for good, as a session is.
+// end permanently abandons the attachment, like session.end.
 func (a *attachment) end() {
 	e := a.e
 	e.mu.Lock()

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/transient"
 )
 
-// homeRig is an edge whose queue 1 lives in the memory of a process that can go.
+// homeRig returns an edge whose queue 1 is a transient queue of a process that the test can declare dead.
 func homeRig(t *testing.T) (e *Edge, log *transient.Log, home Target, gone *atomic.Bool) {
 	l := &local{}
 	log = transient.NewLog(1<<30, func(touched []queue.ID) {
@@ -40,8 +40,8 @@ func publishTo(t *testing.T, s *session, to confirm.Hearer, tag uint64) {
 	}
 }
 
-// Nothing is left of the way to a process that is gone, whoever may still know it, and
-// should it be there after all there is a new one.
+// The session and attachment for a dead process are freed, even if callers still refer to them. If the process turns
+// out to be alive, new ones are created.
 func TestNothingIsLeftOfTheWayToAHomeThatIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, log, home, gone := homeRig(t)
@@ -95,14 +95,14 @@ func TestNothingIsLeftOfTheWayToAHomeThatIsGone(t *testing.T) {
 	})
 }
 
-// Who waits for room in a session does not wait for ever when it ends.
+// A publisher that is blocked on a session's budget is released when the session ends.
 func TestWhoWaitsForRoomHearsOfTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, _, home, gone := homeRig(t)
 		e.cfg.UnconfirmedBytes = 100
 		l := e.cfg.Local.(*local)
 		engine, _, _ := l.Engine(0)
-		l.set(nil) // it does not answer
+		l.set(nil) // the home node does not respond
 		s, err := e.session(home)
 		if err != nil {
 			t.Fatal(err)
@@ -127,13 +127,13 @@ func TestWhoWaitsForRoomHearsOfTheEnd(t *testing.T) {
 	})
 }
 
-// What was looked up of a queue is not kept when the queue went meanwhile, nor when the
-// definitions come anew.
+// A queue's target is not cached if the queue is deleted during the lookup, and is dropped when the definitions are
+// reset.
 func TestOfQueuesThatAreGoneNothingIsRemembered(t *testing.T) {
 	e := newEdge(t, &local{})
 	e.cfg.Locate = func(id queue.ID) (Target, bool) {
 		if id == 2 {
-			e.Forget(id) // right after it was found
+			e.Forget(id) // deleted right after the lookup
 		}
 		return Target{Home: "other", Epoch: 1}, true
 	}

@@ -82,7 +82,7 @@ func (e *Edge) queryLeader(ctx context.Context, group uint64) (string, error) {
 		if err != nil {
 			continue
 		}
-		asking, cancel := context.WithTimeout(ctx, leaderQueryTimeout) // a hung one must not keep the others from being asked
+		asking, cancel := context.WithTimeout(ctx, leaderQueryTimeout) // one hung replica must not block the queries to the others
 		r, err := pb.NewEdgeClient(conn).Leader(asking, &pb.LeaderRequest{Group: group})
 		cancel()
 		if err == nil && r.Leader != "" {

@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/transient"
 )
 
-// Dead letters out of memory do not stand in line behind what waits for the room
-// that they would leave; those out of a log do.
+// Messages dead-lettered from a transient queue do not wait behind publishes that need the memory that they would free.
+// Those from a replicated queue do wait.
 func TestDeadLettersOutOfMemoryDoNotWaitForRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &local{}
@@ -43,7 +43,8 @@ func TestDeadLettersOutOfMemoryDoNotWaitForRoom(t *testing.T) {
 	})
 }
 
-// Dead letters out of memory count how often they went to another's, and go by themselves.
+// Messages dead-lettered from a transient queue count their hops to other nodes' transient queues, and use separate
+// sessions.
 func TestDeadLettersCountTheirWays(t *testing.T) {
 	e := newEdge(t, &local{})
 	for name, c := range map[string]struct {

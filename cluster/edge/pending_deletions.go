@@ -24,7 +24,7 @@ const (
 type pendingDeletions struct {
 	mu     sync.Mutex
 	queues map[queue.ID][]*deferredConfirms
-	count  int // of receipts
+	count  int // number of receipts
 
 	unstored atomic.Uint64 // messages whose queue was deleted after they were routed
 }
@@ -74,7 +74,7 @@ func (d *pendingDeletions) gone(id queue.ID) {
 	var over []*deferredConfirms
 	for _, b := range d.queues[id] {
 		if b.left == 0 {
-			continue // refused for another queue's sake
+			continue // already refused because of another queue
 		}
 		for _, r := range b.receipts {
 			d.countUnstored(r, 1)
@@ -177,7 +177,7 @@ func (e *Edge) deferConfirms(b *deferredConfirms, queues []queue.ID) {
 		complete(b.receipts, nil, ErrRefused)
 		return
 	}
-	for _, id := range queues { // Forget may have come before
+	for _, id := range queues { // Forget may already have been called
 		if _, defined := e.cfg.Locate(id); !defined {
 			e.deletions.gone(id)
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/transient"
 )
 
-// defined are the queues that the definitions have.
+// defined is the set of queues in the definitions.
 type defined struct {
 	mu   sync.Mutex
 	gone []queue.ID
@@ -32,7 +32,7 @@ func (d *defined) delete(id queue.ID) {
 	d.gone = append(d.gone, id)
 }
 
-// fates keeps what publishers hear.
+// fates records the confirms that publishers receive.
 type fates struct {
 	mu   sync.Mutex
 	told map[uint64]error
@@ -46,7 +46,7 @@ func (o *fates) Confirmed(tags []uint64, err error) {
 	}
 }
 
-// of is what became of a message: "", "ack" or "nack".
+// of returns the outcome of a message: "ack", "nack", or "" if there is none yet.
 func (o *fates) of(tag uint64) string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -62,7 +62,7 @@ func (o *fates) of(tag uint64) string {
 	}
 }
 
-// dyingRig is an edge with queues 1 and 2, of which 2 is sealed, and 3, which is full.
+// dyingRig returns an edge with three queues: 1 is normal, 2 is sealed, and 3 is full.
 func dyingRig(t *testing.T) (*Edge, *defined, *fates) {
 	l, d := &local{}, &defined{}
 	log := transient.NewLog(1<<30, func([]queue.ID) {})
@@ -102,17 +102,17 @@ func wantOutcomes(t *testing.T, when string, o *fates, want ...string) {
 	}
 }
 
-// I4: what is published to a queue that is being deleted is confirmed once it is gone.
+// A message published to a queue that is being deleted is confirmed once the queue is gone (compatibility row I4).
 func TestI4WhatIsPublishedToADyingQueueIsConfirmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, d, o := dyingRig(t)
 		d.delete(2)
 		e.Forget(2)
-		synctest.Wait() // the edge's own look may be on its way with them
+		synctest.Wait() // the edge's periodic check may be delivering the confirms
 		wantOutcomes(t, "at its end", o, "ack", "ack", "ack", "nack")
 		m := queue.Message{Body: []byte("late"), TTL: queue.NoTTL}
 		e.mu.Lock()
-		e.targets[2] = Target{Group: 1} // routed before, and only now on its way
+		e.targets[2] = Target{Group: 1} // routed before the deletion, but published after it
 		e.mu.Unlock()
 		if err := e.Publish(t.Context(), []queue.ID{2}, &m, confirm.Receipt{Confirms: o, Tag: 9}); err != nil {
 			t.Fatal(err)
@@ -127,7 +127,7 @@ func TestI4WhatIsPublishedToADyingQueueIsConfirmed(t *testing.T) {
 	})
 }
 
-// A node that was behind gets the definitions as a whole: nobody says which queues are gone.
+// A lagging node gets the definitions as a snapshot, which does not list the deleted queues.
 func TestADyingQueueGoesWithoutNotice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, d, o := dyingRig(t)
@@ -137,7 +137,7 @@ func TestADyingQueueGoesWithoutNotice(t *testing.T) {
 	})
 }
 
-// A deletion that does not come about confirms nothing.
+// If the deletion never completes, the messages are not confirmed.
 func TestWhatIsPublishedToAQueueThatStaysIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, _, o := dyingRig(t)

@@ -10,19 +10,17 @@ import (
 )
 
 var (
-	// ErrRefused: a queue refused the message, by its limit, or because it was being
-	// deleted and stays.
+	// ErrRefused means that a queue rejected the message, because of its length limit or a deletion that did not
+	// complete.
 	ErrRefused = confirm.ErrRefused
-	// ErrLost: a transient queue's node is gone, with the message.
+	// ErrLost means that the message was lost with the node of its transient queue.
 	ErrLost = confirm.ErrLost
-	// ErrUnanswered: nobody has answered for the queue in time. Where the message was sent already, it
-	// may still arrive.
+	// ErrUnanswered means that no leader responded in time. A message that was already sent may still be enqueued.
 	ErrUnanswered = errors.New("timed out waiting for the queue's leader")
 )
 
-// Publish copies m into the batch of each group of to. r hears once, when the
-// message is committed and applied in all of them. It blocks while too much is
-// unanswered, until ctx ends.
+// Publish copies m into the open batch of each group that has a queue in to. r is notified once, when all those groups
+// have committed and applied the message. Publish blocks while too much data is unconfirmed, until ctx is canceled.
 func (e *Edge) Publish(ctx context.Context, to []queue.ID, m *queue.Message, r confirm.Receipt) error {
 	if err := m.Validate(); err != nil {
 		return err
@@ -102,7 +100,7 @@ func (e *Edge) publish(ctx context.Context, t Target, to []queue.ID, m *queue.Me
 func (e *Edge) onward(t *Target, m *queue.Message) *queue.Message {
 	on := *m
 	switch {
-	case !m.Moves: // out of a log, where it can wait like others
+	case !m.Moves: // its source is a replicated queue, where it can wait like any message
 		on.Hops = 0
 	case t.Home == e.cfg.Self.Node:
 		t.Moves = true
@@ -112,8 +110,8 @@ func (e *Edge) onward(t *Target, m *queue.Message) *queue.Message {
 	return &on
 }
 
-// complete tells the receipts of a batch what became of it. refused are
-// arrival numbers, ascending. Runs of one channel's tags are told together.
+// complete notifies a batch's receipts of their outcomes. refused holds arrival numbers in ascending order. Consecutive
+// tags of one channel are reported in one call.
 func complete(receipts []confirm.Receipt, refused []int, err error) {
 	tags := make([]uint64, min(len(receipts), 256))
 	n := 0

@@ -61,12 +61,13 @@ func (s *session) failTimedOut(before time.Time) {
 	complete(failed, nil, ErrUnanswered)
 }
 
-// unserved tells whether nobody has served the target since that time. The caller holds mu.
+// unserved reports whether the session has been without a leader since the given time. The caller holds mu.
 func (s *session) unserved(before time.Time) bool {
 	return (s.link == nil || s.link == idleLink) && !s.disconnectedAt.After(before)
 }
 
-// drop takes what may fail out of what was not sent, adds it to failed, and returns its bytes, too. The caller holds mu.
+// drop removes the expired unsent messages that are allowed to fail. It appends their receipts to failed and also
+// returns their size. The caller holds mu.
 func (s *session) drop(before time.Time, failed []confirm.Receipt) (_ []confirm.Receipt, bytes int) {
 	if s.builder.Len() > 0 && !s.begun.After(before) {
 		s.seal()
@@ -76,8 +77,8 @@ func (s *session) drop(before time.Time, failed []confirm.Receipt) (_ []confirm.
 		return failed, 0
 	}
 	later := slices.Clone(s.sealed[first:])
-	clear(s.sealed[first:])                                      // of what is dropped nothing is to stay
-	s.sealed, s.seq = s.sealed[:first], s.seq-uint64(len(later)) // nobody has seen their numbers
+	clear(s.sealed[first:])                                      // let the dropped batches be garbage collected
+	s.sealed, s.seq = s.sealed[:first], s.seq-uint64(len(later)) // their sequence numbers were never sent
 	for _, f := range later {
 		if !f.begun.After(before) && f.mayFail() {
 			var freed int
@@ -117,7 +118,7 @@ func (f *flight) removeFailable(failed []confirm.Receipt) (_ []confirm.Receipt, 
 	}
 	f.receipts, f.bytes = receipts, f.bytes-bytes
 	if len(receipts) > 0 {
-		f.batch = rest.Seal(queue.Session{}, 0) // its caller numbers it
+		f.batch = rest.Seal(queue.Session{}, 0) // the caller assigns the sequence number
 		f.arrival = arrivals(&rest, len(receipts))
 	}
 	return failed, bytes

@@ -14,8 +14,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Q7: while nobody leads a queue, a publisher that hears of failures has one in time, and may publish again:
-// nothing comes twice. Of others, messages wait.
+// While a queue has no leader, a publish that can be nacked times out, and republishing it creates no duplicate. Other
+// messages wait (compatibility row Q7).
 func TestQ7PublishesFailWhereNobodyAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := newSlowRig(t)
@@ -57,7 +57,7 @@ func TestQ7PublishesFailWhereNobodyAnswers(t *testing.T) {
 	})
 }
 
-// Where messages that cannot fail have taken all room, others fail in time all the same.
+// Publishes time out even if messages that cannot fail have used up the whole budget.
 func TestQ7WhoWaitsForRoomHearsThatNobodyAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := newSlowRig(t)
@@ -85,7 +85,7 @@ func TestQ7WhoWaitsForRoomHearsThatNobodyAnswers(t *testing.T) {
 	})
 }
 
-// parting is a log that stores what is proposed while on is false, and never says so: its leader is lost with the answers.
+// parting is a log that can store proposals without responding, like a leader that fails before it responds.
 type parting struct {
 	*slowLog
 	mu      sync.Mutex
@@ -103,7 +103,7 @@ func (l *parting) Propose(batch []byte, done func([]queue.Answer, error)) {
 	l.slowLog.Propose(batch, done)
 }
 
-// part has the answers be silent from now on, or says that their leader is lost.
+// part starts to withhold responses, or fails the withheld ones as if the leader were lost.
 func (l *parting) part(on bool) {
 	l.mu.Lock()
 	waiting := l.waiting
@@ -114,8 +114,8 @@ func (l *parting) part(on bool) {
 	}
 }
 
-// What was sent before its leader was lost fails in time, too, and still arrives, once. A leader that is
-// there may take its time.
+// A message that was sent before its leader failed also times out, but is still enqueued exactly once. There is no
+// timeout while a leader is connected.
 func TestQ7WhatWasSentFailsOnceItsLeaderIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, slow := newSlowRig(t)
@@ -146,7 +146,8 @@ func TestQ7WhatWasSentFailsOnceItsLeaderIsGone(t *testing.T) {
 	})
 }
 
-// A leader may take longer for an answer than its absence may last: who came first is let in first all the same.
+// A connected leader may take longer than the publish timeout to respond. Blocked publishers are still admitted in
+// order.
 func TestWhoWaitsLongForRoomKeepsItsPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, slow := newSlowRig(t)
@@ -184,7 +185,7 @@ func TestWhoWaitsLongForRoomKeepsItsPlace(t *testing.T) {
 	})
 }
 
-// stored are the bodies in the queue.
+// stored returns the bodies in the queue.
 func (r *consumerRig) stored() (list []string) {
 	for next := uint64(0); ; {
 		var it queue.Item

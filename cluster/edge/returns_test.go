@@ -14,8 +14,8 @@ import (
 	"github.com/warrenmq/warren/broker/transient"
 )
 
-// Whenever links break and leaders change, with whatever was proposed lost, or logged without anybody hearing of it:
-// each return counts once, no message is with two consumers, and none is lost from sight.
+// Links break and leaders change at random, and proposals are lost or committed without a response. Each requeue must
+// count once, no message may be held by two consumers, and none may be lost.
 func TestEveryReturnCountsOnce(t *testing.T) {
 	for s := *seed; s < *seed+100; s++ {
 		synctest.Test(t, func(t *testing.T) { returnAtRandom(t, s) })
@@ -60,7 +60,7 @@ func returnAtRandom(t *testing.T, seed int64) {
 		default:
 			change()
 		}
-		if rng.Intn(3) > 0 { // else the next step meets this one under way
+		if rng.Intn(3) > 0 { // otherwise the next step overlaps with this one
 			c.take()
 		}
 	}
@@ -73,7 +73,7 @@ func returnAtRandom(t *testing.T, seed int64) {
 	}
 }
 
-// returners are consumers that give back all that they get, and keep count.
+// returners are consumers that requeue every delivery and count the requeues.
 type returners struct {
 	t        *testing.T
 	seed     int64
@@ -90,7 +90,7 @@ type heldMessage struct {
 
 type returnCounts struct{ returned, failed uint32 }
 
-// take judges what has come.
+// take checks the new deliveries.
 func (c *returners) take() {
 	for i, h := range c.holds {
 		for _, d := range h.take() {
@@ -125,7 +125,7 @@ func (c *returners) giveBack(rng *rand.Rand) {
 	m.by.Credit(1, 0)
 }
 
-// stepLog applies what is proposed, and says that it has, one batch at a time and when it is told to.
+// stepLog applies proposals and reports their results one batch at a time, under the test's control.
 type stepLog struct {
 	*transient.Log
 	mu                sync.Mutex
@@ -149,7 +149,7 @@ func (l *stepLog) add(steps *[]func(), f func()) {
 	*steps = append(*steps, f)
 }
 
-// step takes the first of steps; false when there is none.
+// step runs the first of steps. It returns false if there is none.
 func (l *stepLog) step(steps *[]func()) bool {
 	l.mu.Lock()
 	if len(*steps) == 0 {

@@ -14,7 +14,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// Server answers other nodes' edges for what is led here.
+// Server serves other nodes' edges for the groups that this node leads.
 type Server struct {
 	pb.UnimplementedEdgeServer
 	edge *Edge
@@ -30,8 +30,8 @@ func notLeading(group uint64) error {
 	return status.Errorf(codes.FailedPrecondition, "this node is not the leader of group %d", group)
 }
 
-// Publish takes one session's batches. It ends with the first that gets no answer:
-// the edge learns of it by the stream's end, and sends again what is unanswered.
+// Publish receives one session's batches. It ends the stream at the first batch whose outcome is unknown. The edge then
+// resends all unconfirmed batches.
 func (s *Server) Publish(stream grpc.BidiStreamingServer[pb.PublishRequest, pb.PublishReply]) error {
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
@@ -48,8 +48,8 @@ func (s *Server) Publish(stream grpc.BidiStreamingServer[pb.PublishRequest, pb.P
 	}
 }
 
-// batches passes a session's batches to the engine until the stream ends; fail
-// hears of one whose outcome is not known.
+// batches passes a session's batches to the engine until the stream ends. It calls fail if a batch's outcome is
+// unknown.
 func (s *Server) batches(stream grpc.BidiStreamingServer[pb.PublishRequest, pb.PublishReply], replies *outbox[*pb.PublishReply], fail func()) error {
 	var engine *leader.Engine
 	for {
@@ -155,7 +155,7 @@ func (s *Server) requests(stream grpc.BidiStreamingServer[pb.ConsumeRequest, pb.
 	}
 }
 
-// Call does one thing with a queue that is led here.
+// Call executes one operation on a queue that this node leads.
 func (s *Server) Call(ctx context.Context, r *pb.CallRequest) (*pb.CallReply, error) {
 	engine, _, ok := s.edge.cfg.Local.Engine(r.Group)
 	if !ok {
@@ -164,7 +164,7 @@ func (s *Server) Call(ctx context.Context, r *pb.CallRequest) (*pb.CallReply, er
 	return s.edge.callEngine(ctx, engine, r)
 }
 
-// Announce hears that the caller leads a group now.
+// Announce handles the caller's announcement that it now leads a group.
 func (s *Server) Announce(ctx context.Context, r *pb.AnnounceRequest) (*pb.AnnounceReply, error) {
 	caller, ok := s.edge.cfg.Caller(ctx)
 	if !ok {
@@ -173,14 +173,13 @@ func (s *Server) Announce(ctx context.Context, r *pb.AnnounceRequest) (*pb.Annou
 	return &pb.AnnounceReply{Attached: s.edge.Announced(r.Group, r.Term, caller.Node)}, nil
 }
 
-// Leader says whom this node's replica takes for the leader.
+// Leader returns the group's leader as this node's replica knows it.
 func (s *Server) Leader(_ context.Context, r *pb.LeaderRequest) (*pb.LeaderReply, error) {
 	id, _ := s.edge.cfg.Local.Leader(r.Group)
 	return &pb.LeaderReply{Leader: id}, nil
 }
 
-// Announced tells this node's edge that node leads a group in term; it answers
-// whether subscriptions will be resumed there.
+// Announced tells this node's edge that node leads a group in term. It reports whether subscriptions will resume there.
 func (e *Edge) Announced(group, term uint64, node string) bool {
 	e.mu.RLock()
 	s := e.sessions[Target{Group: group}]
@@ -205,8 +204,8 @@ func (e *Edge) Announce(ctx context.Context, group, term uint64, edge leader.Edg
 	return r.GetAttached(), err
 }
 
-// outbox lets one goroutine send what others leave in it. It is bounded by
-// what is put: an answer a batch, events within the credit given.
+// outbox queues messages for a single sending goroutine. Its producers bound its size: there is one response per batch,
+// and events are limited by credit.
 type outbox[T any] struct {
 	mu    sync.Mutex
 	items []T

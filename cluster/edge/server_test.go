@@ -25,12 +25,12 @@ type away struct{}
 func (away) Engine(uint64) (*leader.Engine, uint64, bool) { return nil, 0, false }
 func (away) Leader(uint64) (string, bool)                 { return "self", true }
 
-// one connection is enough for a test.
+// oneConn is a Conns that returns the same connection for every node.
 type oneConn struct{ cc *grpc.ClientConn }
 
 func (o oneConn) Conn(string) (*grpc.ClientConn, error) { return o.cc, nil }
 
-// remoteEdge is an edge whose only way to the queues is a stream to e.
+// remoteEdge returns an edge that reaches all queues through a stream to e.
 func remoteEdge(t *testing.T, e *Edge) *Edge {
 	network := memconn.New()
 	ln, err := network.Listen("self:1")
@@ -71,8 +71,8 @@ func remoteEdge(t *testing.T, e *Edge) *Edge {
 	return far
 }
 
-// A leader that loses its term and leads again at once, on the same connection:
-// what it could not answer is asked again, though nothing more is published.
+// A leader is deposed and immediately reelected while the connection stays up. The unconfirmed batches are resent, even
+// though nothing new is published.
 func TestUnansweredBatchesGoAgainOverAStreamThatStands(t *testing.T) {
 	for s := *seed; s < *seed+10; s++ {
 		synctest.Test(t, func(t *testing.T) {
@@ -87,7 +87,7 @@ func TestUnansweredBatchesGoAgainOverAStreamThatStands(t *testing.T) {
 				if err := far.Publish(t.Context(), []queue.ID{q}, &queue.Message{RoutingKey: "k", Body: []byte("body")}, confirm.Receipt{Confirms: confirms, Tag: tag}); err != nil {
 					t.Fatal(err)
 				}
-				synctest.Wait() // a batch a message
+				synctest.Wait() // one batch per message
 			}
 			time.Sleep(time.Minute)
 			if n := confirms.count(); n != messages {

@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// batchBytes is where a batch is closed: Raft's entries stay small enough to
-	// replicate without stalling heartbeats (design §9).
+	// batchBytes is the size at which a batch is closed. It keeps Raft entries small enough to replicate without
+	// delaying heartbeats.
 	batchBytes = 256 << 10
 	// eagerBytes is the size that a batch must reach to be sent while another is in flight. Large batches cost less
 	// per message.
 	eagerBytes = 64 << 10
 	// batchFlights is how many batches a session may have in flight.
 	batchFlights = 8
-	// mix spreads the numbers of sessions that must not be taken for each other.
+	// mix is a multiplier that scatters session IDs, so that they do not collide.
 	mix = 0x9e3779b97f4a7c15
 )
 
@@ -31,9 +31,9 @@ type flight struct {
 	batch    []byte
 	receipts []confirm.Receipt
 	bytes    int       // taken from the budget
-	arrival  []int     // ordinal to arrival number, nil when they are the same
+	arrival  []int     // maps ordinals to arrival numbers; nil if they are equal
 	begun    time.Time // when its first message came
-	sent     time.Time // for the first time
+	sent     time.Time // when it was first sent
 }
 
 // session is the publishing side of one target.
@@ -43,34 +43,33 @@ type session struct {
 	id     queue.Session
 	budget budget
 	wake   chan struct{}
-	stop   context.CancelFunc // ends run; under e.mu until it runs
+	stop   context.CancelFunc // stops run; guarded by e.mu until run starts
 
 	mu             sync.Mutex
-	over           bool // its home is gone: nothing is sent any more
+	over           bool // the home node is gone, so nothing more is sent
 	builder        queue.Builder
-	receipts       []confirm.Receipt // of the builder's messages, by arrival
-	bytes          int               // of the builder's messages, taken from the budget
-	begun          time.Time         // when the first of them came
+	receipts       []confirm.Receipt // receipts of the open batch, in arrival order
+	bytes          int               // budget used by the open batch
+	begun          time.Time         // when the first message of the open batch arrived
 	sealed         []*flight         // closed, not sent yet
-	flights        []*flight         // sent, not answered, in order
-	seq            uint64            // of the last closed batch
+	flights        []*flight         // sent and awaiting a response, in order
+	seq            uint64            // sequence number of the last closed batch
 	link           *publishLink
 	disconnectedAt time.Time // when a link first broke since the last response; zero if none has
-	silent         bool      // messages have failed since then
+	silent         bool      // messages have timed out since the leader was lost
 }
 
 func newSession(e *Edge, t Target) *session {
 	id := e.cfg.Session
 	if t.Group == 0 {
-		// A home that has started anew answers under the same address: batches for
-		// the process before must not take the numbers of those for this one. Nor must
-		// they of a session that was given up, for its home may be there after all.
+		// A restarted home node has the same address, so batches for its previous process must not use up the sequence
+		// numbers of this session. Nor may those of an abandoned session, whose home node may turn out to be alive.
 		id.Incarnation ^= (t.Epoch<<32 + e.over) * mix
 	}
 	if t.Moves {
 		id.Incarnation = ^id.Incarnation
 	}
-	id.Incarnation ^= uint64(t.Hops) << 56 // as no epoch does
+	id.Incarnation ^= uint64(t.Hops) << 56 // these bits do not collide with any epoch
 	return &session{e: e, target: t, id: id, budget: budget{limit: e.cfg.UnconfirmedBytes}, wake: make(chan struct{}, 1)}
 }
 
@@ -80,7 +79,7 @@ type publishLink struct {
 	stats  *nodeStats          // counts the batches completed over this link
 	send   func(*flight) error // sends in order; responses go to session.handleResponse
 	close  func()
-	broken chan struct{} // closed when it is of no more use
+	broken chan struct{} // closed when the link fails
 	once   sync.Once
 }
 
@@ -173,8 +172,7 @@ func (s *session) next() *flight {
 	return f
 }
 
-// run sends until ctx ends, or its home is gone. What is unanswered when ctx ends stays
-// unconfirmed.
+// run sends batches until ctx is canceled or the home node is gone. Batches in flight at cancellation stay unconfirmed.
 func (s *session) run(ctx context.Context) {
 	for tries := 0; ctx.Err() == nil; tries++ {
 		if !s.waitForWork(ctx) {
@@ -201,7 +199,7 @@ func (s *session) run(ctx context.Context) {
 	}
 }
 
-// busy tells whether something is not answered. The caller holds mu.
+// busy reports whether any message is unconfirmed. The caller holds mu.
 func (s *session) busy() bool { return s.builder.Len() > 0 || len(s.sealed) > 0 || len(s.flights) > 0 }
 
 // waitForWork waits until there is something to publish.
@@ -210,7 +208,7 @@ func (s *session) waitForWork(ctx context.Context) bool {
 		s.mu.Lock()
 		work := s.busy()
 		if !work {
-			s.link, s.disconnectedAt = idleLink, time.Time{} // so that add pokes
+			s.link, s.disconnectedAt = idleLink, time.Time{} // makes add wake the session
 		}
 		s.mu.Unlock()
 		if work {
@@ -224,8 +222,8 @@ func (s *session) waitForWork(ctx context.Context) bool {
 	}
 }
 
-// moved hears that node leads the group now: batches that wait for another
-// node's answer, which may never come, go to the new one.
+// moved handles the announcement that node now leads the group. Batches in flight to another node, which may never
+// respond, are resent to the new leader.
 func (s *session) moved(node string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -234,11 +232,11 @@ func (s *session) moved(node string) {
 	}
 }
 
-// idleLink stands for no link yet, where add must wake the session.
+// idleLink is the placeholder link of an idle session. It makes add wake the session.
 var idleLink = &publishLink{}
 
-// use sends over link until it breaks. It first sends again what was
-// unanswered. It reports whether anything was answered over it.
+// use resends the unconfirmed batches over link, and then sends new ones until it breaks. It reports whether any
+// response arrived.
 func (s *session) use(ctx context.Context, link *publishLink) bool {
 	began := time.Now()
 	s.mu.Lock()
@@ -253,7 +251,7 @@ func (s *session) use(ctx context.Context, link *publishLink) bool {
 		s.mu.Lock()
 		s.link = nil
 		if s.disconnectedAt.IsZero() || time.Since(began) >= s.e.cfg.PublishTimeout {
-			s.disconnectedAt = time.Now() // who was there that long may have waited for room
+			s.disconnectedAt = time.Now() // restart the timeout: a leader that stayed this long may have been waiting for space
 		}
 		s.mu.Unlock()
 	}()
@@ -291,7 +289,7 @@ func (s *session) handleResponse(link *publishLink, a queue.Answer, seq uint64, 
 		return
 	case a.Status == queue.Gap:
 		s.restartAfterRecovery(link, seq)
-		link.fail() // an earlier batch did not arrive: all goes again, from the first unanswered one
+		link.fail() // an earlier batch was lost: resend from the first unconfirmed one
 		return
 	case a.Status == queue.Stale:
 		s.e.logger.Error("publish session rejected because a newer process of this node is running", "group", s.target.Group)
@@ -300,7 +298,7 @@ func (s *session) handleResponse(link *publishLink, a queue.Answer, seq uint64, 
 	}
 	s.mu.Lock()
 	if s.link != link || len(s.flights) == 0 || s.flights[0].seq != seq {
-		s.mu.Unlock() // an answer over an earlier link, which was repeated since
+		s.mu.Unlock() // a stale response from an earlier link; the batch has been resent
 		return
 	}
 	f := s.flights[0]
@@ -332,11 +330,11 @@ func (s *session) restartAfterRecovery(link *publishLink, seq uint64) {
 	}
 	s.e.logger.Warn("queue group lost confirmed messages in a forced recovery; publishing continues", "group", s.target.Group, "first_unconfirmed_batch", seq)
 	s.id.Incarnation += mix
-	s.seq, s.link = 0, nil // answers to the old numbers mean nothing any more
+	s.seq, s.link = 0, nil // ignore responses for the old sequence numbers
 	for _, list := range [][]*flight{s.flights, s.sealed} {
 		for i, f := range list {
 			s.seq++
-			again := *f // the old one may be being sent
+			again := *f // copy, because the original may be in the middle of a send
 			again.seq, again.batch = s.seq, queue.Renumber(f.batch, s.id, s.seq)
 			list[i] = &again
 		}

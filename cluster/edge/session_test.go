@@ -20,8 +20,7 @@ import (
 
 var seed = flag.Int64("seed", 1, "of the faults")
 
-// shaky is a log whose leader changes: a batch may be lost before it is
-// appended, or its answer after.
+// shaky is a log that simulates leader changes. It may lose a batch before the append, or the response after it.
 type shaky struct {
 	*transient.Log
 	mu   sync.Mutex
@@ -78,7 +77,7 @@ func (l *local) lead(log leader.Log, cfg leader.Config) (stop func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_ = e.Run(ctx) // an engine whose log is shaken ends with its error: the next one leads
+		_ = e.Run(ctx) // a simulated leader change stops the engine with an error, and the next one takes over
 	}()
 	l.set(e)
 	return func() { l.set(nil); cancel(); <-done }
@@ -126,8 +125,8 @@ func (c *tally) count() int {
 	return len(c.seen)
 }
 
-// Whatever is lost on the way, each message is appended once, in order, and
-// confirmed once, after it was appended.
+// Despite lost batches and responses, each message is appended once and in order, and is confirmed once, after the
+// append.
 func TestRetryAppendsOnceAndInOrder(t *testing.T) {
 	for s := *seed; s < *seed+20; s++ {
 		t.Run(fmt.Sprint("seed ", s), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { retry(t, s) }) })
@@ -183,7 +182,7 @@ func retry(t *testing.T, seed int64) {
 	})
 }
 
-// mortal is a log that takes nothing more once it is over.
+// mortal is a log that rejects all proposals once it is stopped.
 type mortal struct {
 	*transient.Log
 	over atomic.Bool
@@ -197,7 +196,7 @@ func (l *mortal) Propose(batch []byte, done func([]queue.Answer, error)) {
 	l.Log.Propose(batch, done)
 }
 
-// A group that has lost what it had confirmed, and goes on without, takes what is published next, once.
+// After a forced recovery has lost confirmed messages, the group stores each new message exactly once.
 func TestPublishingGoesOnWhereTheGroupHasLostWhatItHad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &local{}
@@ -215,7 +214,7 @@ func TestPublishingGoesOnWhereTheGroupHasLostWhatItHad(t *testing.T) {
 				time.Sleep(time.Millisecond)
 			}
 			for range 5 {
-				publish() // while nobody leads
+				publish() // while there is no leader
 			}
 			stop := l.lead(log, leader.Config{})
 			for range 5 {
@@ -233,7 +232,7 @@ func TestPublishingGoesOnWhereTheGroupHasLostWhatItHad(t *testing.T) {
 	})
 }
 
-// Publish blocks at the bound, which shows, and goes on when there is an answer.
+// Publish blocks at the limit, the wait is visible to the caller, and a response unblocks it.
 func TestPublishBlocksAtTheBound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &local{}
@@ -264,7 +263,7 @@ func TestPublishBlocksAtTheBound(t *testing.T) {
 	})
 }
 
-// A message as large as the bound gets its turn though smaller ones never cease.
+// A message as large as the limit is not starved by a steady flow of smaller ones.
 func TestALargeMessageGetsItsTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &budget{limit: 1_000}
@@ -272,7 +271,7 @@ func TestALargeMessageGetsItsTurn(t *testing.T) {
 		var streams sync.WaitGroup
 		defer streams.Wait()
 		defer cancel()
-		for range 4 { // each has always something under way
+		for range 4 { // each always has a message in flight
 			streams.Go(func() {
 				for ctx.Err() == nil && b.acquire(ctx, 100, false) == nil {
 					streams.Go(func() { time.Sleep(10 * time.Millisecond); b.release(100) })
@@ -287,7 +286,7 @@ func TestALargeMessageGetsItsTurn(t *testing.T) {
 			t.Fatalf("acquire: %v", err)
 		}
 		b.release(1_000)
-		// Who gives up waiting leaves his turn to the next.
+		// A waiter that gives up passes its turn to the next.
 		if err := b.acquire(ctx, 900, false); err != nil {
 			t.Fatal(err)
 		}
@@ -304,8 +303,8 @@ func TestALargeMessageGetsItsTurn(t *testing.T) {
 	})
 }
 
-// A home that is back with a new process may be told batches for the one that
-// ended: those for its own queues are none the less appended.
+// A restarted home node may receive batches that were meant for its previous process. Batches for its new queues are
+// appended regardless.
 func TestTwoProcessesOfAHomeAreTwoSessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &local{}
@@ -330,9 +329,8 @@ func TestTwoProcessesOfAHomeAreTwoSessions(t *testing.T) {
 	})
 }
 
-// A home that seemed to be gone, with no transient queue left, may get another
-// queue: its publishes go on. What no process has been told of the messages before
-// is that they are of a queue that is gone, for which there are confirms, too.
+// A home node that was presumed dead and lost its transient queues may get a new queue, and publishing to it must work.
+// The earlier messages, which no process received, belong to a deleted queue and are confirmed too.
 func TestAHomeThatWasGivenUpIsPublishedToAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &local{}

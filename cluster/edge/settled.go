@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// Settled returns when the answers given so far are committed and applied where
-// the queue is led. When the queue is gone there is nothing left to wait for.
+// Settled waits until the queue's leader has committed and applied all settlements made so far. It also returns if the
+// queue is deleted.
 func (h *Subscription) Settled(ctx context.Context) error {
 	s := h.s
 	for {
@@ -46,7 +46,7 @@ func (s *subscription) hasUnsentOutcomes() bool {
 	return len(s.modified) > 0
 }
 
-// progressing is closed when more is settled, or subscriptions end. The caller holds mu.
+// progressing returns a channel that is closed when a settlement commits or a subscription ends. The caller holds mu.
 func (a *attachment) progressing() <-chan struct{} {
 	if a.progress == nil {
 		a.progress = make(chan struct{})
@@ -54,7 +54,7 @@ func (a *attachment) progressing() <-chan struct{} {
 	return a.progress
 }
 
-// progressed wakes those who wait for that. The caller holds mu.
+// progressed wakes the goroutines that wait on progressing. The caller holds mu.
 func (a *attachment) progressed() {
 	if a.progress != nil {
 		close(a.progress)

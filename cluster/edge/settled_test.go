@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Settled waits for the commit of what was answered before, whoever leads then.
+// Settled waits until earlier settlements are committed, even across a leader change.
 func TestSettledWaitsForTheCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)

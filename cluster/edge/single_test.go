@@ -10,7 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Who follows the one active consumer gets first what that one held: the leader hears of the end behind it.
+// The next single active consumer first gets the messages that its predecessor held, because the leader receives the
+// requeue before the cancel.
 func TestTheNextActiveConsumerGetsWhatGoesBackFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
@@ -31,13 +32,13 @@ func TestTheNextActiveConsumerGetsWhatGoesBackFirst(t *testing.T) {
 			if err := a.link.send(request); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(time.Second) // the leader has all the time between two of them
+			time.Sleep(time.Second) // gives the leader ample time between any two requests
 		}
 		wantBodies(t, "the next one", next.take(), "1*", "2*", "3", "4")
 	})
 }
 
-// The one active consumer is it still at the next leader, and the oldest follows it.
+// The single active consumer stays active across a leader change, and the oldest waiting consumer succeeds it.
 func TestSingleActiveConsumerOverAChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)

@@ -52,7 +52,7 @@ func (e *Edge) Ways() []Way {
 	return list
 }
 
-// UnansweredBytes is what is kept of messages until their leaders have answered.
+// UnansweredBytes returns the size of the messages that are buffered until their leaders respond.
 func (e *Edge) UnansweredBytes() (sum int) {
 	e.mu.RLock()
 	defer e.mu.RUnlock()

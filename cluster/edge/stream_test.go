@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// A stream's consumer goes on where it was at the next leader: nothing twice, nothing
-// missed, whether it has had messages before or not.
+// A stream consumer resumes at its position after a leader change, without duplicates or gaps, even if it had received
+// no message yet.
 func TestReadersOverAChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
@@ -41,7 +41,7 @@ func TestReadersOverAChange(t *testing.T) {
 		wantBodies(t, "none without credit", few.take())
 		wantBodies(t, "what came", all.take(), "6")
 		wantBodies(t, "also for who had nothing", late.take(), "6")
-		slow.Settle(leader.Requeue, one(1)) // nothing comes back
+		slow.Settle(leader.Requeue, one(1)) // streams do not redeliver
 		slow.Settle(leader.Reject, one(2))
 		slow.Credit(2, 0)
 		time.Sleep(time.Second)

@@ -11,19 +11,19 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Deliveries is where a subscription's messages go. Deliver is called by one
-// goroutine at a time, in order, and must not block.
+// Deliveries receives a subscription's messages. Deliver is called by one goroutine at a time, in order, and must not
+// block.
 type Deliveries interface {
 	Deliver(ds []leader.Delivery)
 	Cancelled(err error) // the queue is gone
 }
 
-// subscription is a consumer, or the holder of what one basic.get took, at its edge.
+// subscription is the edge's state for a consumer, or for the message that one basic.get returned.
 type subscription struct {
 	a        *attachment
 	id       uint64
 	queue    queue.ID
-	consumer leader.Consumer // as it began
+	consumer leader.Consumer // the initial settings
 	sink     Deliveries
 
 	// guarded by a.mu
@@ -32,7 +32,7 @@ type subscription struct {
 	bytes     int64             // credit left
 	unacked   map[uint64]uint32 // leader.Delivery.Returned by sequence number
 	next      uint64            // if it reads: the message that comes next, or 0 if that is not known yet
-	active    bool              // gets messages: false while another is the single active consumer
+	active    bool              // false while another consumer is the single active consumer
 	queued    bool
 	requested bool                                // Subscribe or Get was sent over the current link
 	outcomes  [leader.Interrupt + 1][]leader.Span // not sent yet
@@ -51,9 +51,9 @@ type subscription struct {
 	// heldUntilDeleted is set if the queue was deleted and no other consumer can have got the messages of s.
 	heldUntilDeleted bool
 
-	outcome chan error      // of Subscribe
+	outcome chan error      // result of Subscribe
 	ended   chan struct{}   // closed when Cancel is done
-	got     chan leader.Got // of Get
+	got     chan leader.Got // result of Get
 }
 
 type subState uint8
@@ -86,8 +86,8 @@ func (e *Edge) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, si
 	}
 }
 
-// Get takes one message of a queue; ok is false when none is ready. Unless
-// noAck, it is to be settled with the Subscription.
+// Get fetches one message from a queue. got.OK is false if none is ready. Unless noAck is set, the caller must settle
+// the message through held.
 func (e *Edge) Get(ctx context.Context, id queue.ID, noAck bool) (got leader.Got, held *Subscription, err error) {
 	s, err := e.begin(id, leader.Consumer{NoAck: noAck}, nil, getting)
 	if err != nil {
@@ -107,7 +107,7 @@ func (e *Edge) Get(ctx context.Context, id queue.ID, noAck bool) (got leader.Got
 	return got, held, got.Err
 }
 
-// begin makes a subscription and tells its attachment.
+// begin creates a subscription and adds it to its attachment.
 func (e *Edge) begin(id queue.ID, c leader.Consumer, sink Deliveries, state subState) (*subscription, error) {
 	t, ok := e.target(id)
 	if !ok {
@@ -132,13 +132,13 @@ func (e *Edge) begin(id queue.ID, c leader.Consumer, sink Deliveries, state subS
 	return s, a.add(s)
 }
 
-// Subscription is a channel's handle on a consumer, or on what basic.get took.
+// Subscription is a channel's handle on a consumer, or on a message from basic.get.
 type Subscription struct{ s *subscription }
 
 // reads reports whether s is a stream's consumer or a browser. It holds nothing, so its acknowledgements settle nothing.
 func (s *subscription) reads() bool { return s.consumer.Start.From != 0 }
 
-// Settle answers deliveries. It never blocks.
+// Settle acknowledges, rejects or requeues deliveries. It never blocks.
 func (h *Subscription) Settle(kind leader.Answer, ranges []queue.Range) {
 	s := h.s
 	if s.reads() {
@@ -149,7 +149,7 @@ func (h *Subscription) Settle(kind leader.Answer, ranges []queue.Range) {
 	s.recordOutcomes(kind, ranges)
 }
 
-// Credit lets the leader send that much more, or less where it is negative.
+// Credit adjusts how many messages and bytes the leader may send. Negative values reduce the credit.
 func (h *Subscription) Credit(messages int, bytes int64) {
 	s := h.s
 	s.a.mu.Lock()
@@ -169,8 +169,8 @@ func (h *Subscription) Credit(messages int, bytes int64) {
 	s.a.queue(s, low)
 }
 
-// Cancel ends the deliveries; what was delivered stays held. Whatever it
-// returns, no further Deliver comes.
+// Cancel stops deliveries. Delivered messages stay unacknowledged. Deliver is not called after Cancel returns, even
+// with an error.
 func (h *Subscription) Cancel(ctx context.Context) error {
 	s := h.s
 	s.a.mu.Lock()
@@ -186,7 +186,7 @@ func (h *Subscription) Cancel(ctx context.Context) error {
 		return nil
 	case <-ctx.Done():
 	}
-	s.a.events.Lock() // no Deliver is under way
+	s.a.events.Lock() // waits for any Deliver call in progress
 	defer s.a.events.Unlock()
 	s.a.mu.Lock()
 	defer s.a.mu.Unlock()
@@ -196,8 +196,7 @@ func (h *Subscription) Cancel(ctx context.Context) error {
 	return errors.Join(leader.ErrUnavailable, ctx.Err())
 }
 
-// Active tells whether the queue's messages go to this consumer: false while
-// another is its single active one.
+// Active reports whether this consumer receives messages. It is false while another is the single active consumer.
 func (h *Subscription) Active() bool {
 	s := h.s
 	s.a.mu.Lock()
@@ -205,7 +204,8 @@ func (h *Subscription) Active() bool {
 	return s.active && s.state == consuming
 }
 
-// Release ends the subscription: what it holds goes back, as failed or for no fault of its consumer's.
+// Release ends the subscription and requeues its unacknowledged messages. held says whether that counts as a failed
+// delivery.
 func (h *Subscription) Release(held leader.Answer) {
 	s := h.s
 	s.a.mu.Lock()
@@ -234,7 +234,7 @@ func (h *Subscription) Released(ctx context.Context) error {
 	}
 }
 
-// release gives back all that is held. The caller holds a.mu.
+// release requeues all unacknowledged messages. The caller holds a.mu.
 func (s *subscription) release(held leader.Answer) {
 	if s.state >= releasing {
 		return
@@ -261,7 +261,7 @@ func (s *subscription) recordOutcomes(kind leader.Answer, ranges []queue.Range) 
 		}
 	}
 	if s.state == holding && s.sink == nil && len(s.unacked) == 0 {
-		s.state = releasing // what basic.get took is answered
+		s.state = releasing // the message from basic.get is settled
 		s.a.releasing++
 	}
 	s.a.returns = s.a.returns || kind.Basic() != leader.Ack
@@ -332,8 +332,8 @@ func (s *subscription) number(settle leader.Settle) leader.Settle {
 	return settle
 }
 
-// flushCancel adds the end of s, if it is to be told. It comes after what was returned, which the next single active
-// consumer gets first. The caller holds a.mu.
+// flushCancel appends the Cancel request, if one is pending. It follows the requeues, so that the next single active
+// consumer gets those messages first. The caller holds a.mu.
 func (s *subscription) flushCancel(requests []leader.Request) []leader.Request {
 	if !s.cancel {
 		return requests
@@ -371,8 +371,7 @@ func (s *subscription) takeCredit() leader.Consumer {
 	return c
 }
 
-// delivered takes deliveries in; what no longer may be delivered goes back.
-// The caller holds a.mu.
+// delivered records incoming deliveries, or requeues them if the consumer has stopped. The caller holds a.mu.
 func (s *subscription) delivered(list []leader.Delivery, lease *leader.Lease) (Deliveries, []leader.Delivery) {
 	if s.state != consuming && s.state != cancelling {
 		if s.consumer.NoAck || s.state == released || s.reads() {
@@ -397,7 +396,7 @@ func (s *subscription) delivered(list []leader.Delivery, lease *leader.Lease) (D
 	return s.sink, list
 }
 
-// subscribed takes the answer to Subscribe. The caller holds a.mu.
+// subscribed handles the response to Subscribe. The caller holds a.mu.
 func (s *subscription) subscribed(ev leader.Subscribed) {
 	if ev.Err != nil {
 		s.state = released
@@ -408,7 +407,7 @@ func (s *subscription) subscribed(ev leader.Subscribed) {
 	s.outcome <- ev.Err
 }
 
-// gotten takes the answer to Get. The caller holds a.mu.
+// gotten handles the response to Get. The caller holds a.mu.
 func (s *subscription) gotten(got leader.Got, lease *leader.Lease) {
 	s.state = holding
 	if got.OK && !s.consumer.NoAck {
@@ -418,8 +417,7 @@ func (s *subscription) gotten(got leader.Got, lease *leader.Lease) {
 	s.got <- got
 }
 
-// cancelled takes the end of deliveries: asked for, or because the queue is
-// gone. The caller holds a.mu.
+// cancelled handles the end of deliveries, after Cancel or because the queue is gone. The caller holds a.mu.
 func (s *subscription) cancelled(err error) (Deliveries, error) {
 	if err != nil {
 		s.heldUntilDeleted = errors.Is(err, leader.ErrNoQueue) && !s.resumed && s.state < releasing
@@ -434,7 +432,7 @@ func (s *subscription) cancelled(err error) (Deliveries, error) {
 	return nil, nil
 }
 
-// abandoned ends s without its engine. It returns who must hear of it. The caller holds a.mu.
+// abandoned ends s without involving its engine. It returns the sink to notify, if any. The caller holds a.mu.
 func (s *subscription) abandoned() Deliveries {
 	state := s.state
 	if state == releasing {

@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/transient"
 )
 
-// hold is a consumer that keeps what it gets.
+// hold is a consumer that records its deliveries.
 type hold struct {
 	mu        sync.Mutex
 	got       []leader.Delivery
@@ -63,7 +63,7 @@ func wantBodies(t *testing.T, what string, got []leader.Delivery, want ...string
 
 const rigQueue queue.ID = 5
 
-// consumerRig is one node whose group changes its leader under its consumers.
+// consumerRig is a single node whose group can change leaders while consumers are attached.
 type consumerRig struct {
 	t    *testing.T
 	l    *local
@@ -128,8 +128,8 @@ func (r *consumerRig) subscribe(messages int) (*Subscription, *hold) {
 
 func one(seq uint64) []queue.Range { return []queue.Range{{First: seq, Last: seq}} }
 
-// A consumer keeps what it holds over a change of leaders, gets the rest from
-// the new one, and its answers count there.
+// A consumer keeps its unacknowledged messages across a leader change. The new leader delivers the rest and accepts its
+// settlements.
 func TestConsumersResumeAtTheNextLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
@@ -138,11 +138,11 @@ func TestConsumersResumeAtTheNextLeader(t *testing.T) {
 		got := h.take()
 		wantBodies(t, "within the credit", got, "1", "2")
 		r.stop()
-		s.Settle(leader.Ack, one(got[0].Seq)) // nobody leads
+		s.Settle(leader.Ack, one(got[0].Seq)) // there is no leader
 		s.Credit(1, 0)
 		r.lead()
 		time.Sleep(time.Second)
-		wantBodies(t, "at the next leader", h.take(), "3*") // within the Mark: it may have been delivered
+		wantBodies(t, "at the next leader", h.take(), "3*") // covered by the Mark, so it may have been delivered before
 		s.Settle(leader.Requeue, one(got[1].Seq))
 		s.Credit(1, 0)
 		time.Sleep(time.Second)
@@ -154,7 +154,8 @@ func TestConsumersResumeAtTheNextLeader(t *testing.T) {
 	})
 }
 
-// The first acknowledgement goes at once, those behind it together, and what others wait for does not wait.
+// The first acknowledgement is sent immediately and later ones are batched. Requests that others wait for are not
+// delayed.
 func TestAcknowledgementsGather(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
@@ -243,7 +244,7 @@ func TestConsumersHearThatTheirQueueIsGone(t *testing.T) {
 	})
 }
 
-// slowLog keeps the answers to what is proposed back for a while.
+// slowLog can withhold the results of proposals.
 type slowLog struct {
 	*transient.Log
 	mu      sync.Mutex
@@ -273,8 +274,8 @@ func (l *slowLog) hold(on bool) {
 	l.waiting = nil
 }
 
-// A message that went back unseen and came again is held by who has it now,
-// also when the way to the leader breaks before the leader said that it took it back.
+// A message that was requeued as unseen and delivered again stays with its current consumer, even if the link breaks
+// before the leader has confirmed the requeue.
 func TestWhatWentBackUnseenAndCameAgainIsHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, log := newSlowRig(t)
@@ -283,7 +284,7 @@ func TestWhatWentBackUnseenAndCameAgainIsHeld(t *testing.T) {
 		got := h.take()
 		wantBodies(t, "within the credit", got, "1", "2")
 		log.hold(true)
-		s.Settle(leader.Ack, one(got[1].Seq)) // so that nothing is said to be committed
+		s.Settle(leader.Ack, one(got[1].Seq)) // blocks the commit notifications of later settlements
 		s.Settle(leader.Unseen, one(got[0].Seq))
 		s.Credit(1, 0)
 		wantBodies(t, "again, behind 2", h.take(), "1*")
@@ -302,8 +303,8 @@ func TestWhatWentBackUnseenAndCameAgainIsHeld(t *testing.T) {
 	})
 }
 
-// The release of a consumer does not wait for the commit of what went back unseen
-// over a link that broke: it is not said again.
+// Releasing a consumer does not wait for the commit of an Unseen settlement whose link broke, because that is never
+// resent.
 func TestReleaseAfterWhatWentBackUnseen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, log := newSlowRig(t)
@@ -313,7 +314,7 @@ func TestReleaseAfterWhatWentBackUnseen(t *testing.T) {
 		log.hold(true)
 		s.Settle(leader.Ack, one(got[1].Seq))
 		s.Settle(leader.Unseen, one(got[0].Seq))
-		if err := s.Cancel(t.Context()); err != nil { // says all that is to be said
+		if err := s.Cancel(t.Context()); err != nil { // flushes all pending requests
 			t.Fatal(err)
 		}
 		a := r.breakLink()
@@ -330,7 +331,7 @@ func TestReleaseAfterWhatWentBackUnseen(t *testing.T) {
 	})
 }
 
-// A leader may have logged a failure and gone before it said so: the next does not count it again.
+// A leader may commit a failed delivery and stop before it responds. The next leader does not count it again.
 func TestAFailureCountsOnceOverAChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, log := newSlowRig(t)
@@ -355,7 +356,7 @@ func TestAFailureCountsOnceOverAChange(t *testing.T) {
 	})
 }
 
-// newSlowRig is a consumerRig with one leader, whose log is slow at times.
+// newSlowRig returns a consumerRig with a single leader whose log is a slowLog.
 func newSlowRig(t *testing.T) (*consumerRig, *slowLog) {
 	l := &local{}
 	log := &slowLog{}
@@ -373,7 +374,7 @@ func newSlowRig(t *testing.T) (*consumerRig, *slowLog) {
 	return r, log
 }
 
-// breakLink breaks the way to the leader, which goes on leading.
+// breakLink breaks the link to the leader, without a leader change.
 func (r *consumerRig) breakLink() *attachment {
 	a, err := r.edge.attachment(Target{Group: 1})
 	if err != nil {
@@ -387,7 +388,7 @@ func (r *consumerRig) breakLink() *attachment {
 	return a
 }
 
-// busy keeps the leader from hearing anything until the function that it returns is called.
+// busy stops the leader from processing requests until goOn is called.
 func (r *consumerRig) busy() (goOn func()) {
 	log := &stalledLog{Log: r.log}
 	r.stop()
@@ -430,7 +431,7 @@ func TestReleasedWaitsForTheLeader(t *testing.T) {
 	})
 }
 
-// Whoever leads next hears of the end before it hands out anything.
+// The next leader learns of the release before it delivers anything.
 func TestReleasedWaitsForNoLeaderThatIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)

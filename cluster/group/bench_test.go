@@ -17,9 +17,8 @@ func cpuTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkPropose publishes batches of 64 messages of 1 KiB to a group of three
-// nodes in this process, over real sockets and with the log in memory, and
-// settles them. The CPU is that of all three nodes, for each message.
+// BenchmarkPropose publishes and settles batches of 64 messages of 1 KiB. The group has three in-process nodes with
+// real sockets and an in-memory log. The reported CPU time per message covers all three nodes.
 func BenchmarkPropose(b *testing.B) {
 	w := newWorld(b)
 	w.sockets = true

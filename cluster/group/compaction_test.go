@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// adopted is what a disk does not hold any more, and how much it has adopted.
+// adopted tracks a test disk's compacted entries and ingested bodies.
 type adopted struct {
 	mu    sync.Mutex
 	gone  map[uint64]bool
@@ -30,7 +30,7 @@ func (a *adopted) drop() {
 	clear(a.gone)
 }
 
-// reclaiming is a group's log that reclaims at once when it is told to.
+// reclaiming is a group's log that compacts synchronously, on request.
 type reclaiming struct {
 	*log.Group
 	*adopted
@@ -83,7 +83,7 @@ func (r *reclaiming) SetLive(l log.Live) {
 	r.Group.SetLive(l)
 }
 
-// reclaim lets go of everything released that is not needed.
+// reclaim discards all released entries that are not live.
 func (r *reclaiming) reclaim() (n int) {
 	first, err := r.FirstIndex()
 	if err != nil {

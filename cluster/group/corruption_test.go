@@ -15,9 +15,8 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// A bit that flips anywhere in a node's log is found when it is read, at the latest;
-// nothing wrong is ever read, and the replica is rebuilt by itself. What the flips of
-// one seed hit may be void: then nothing has to happen.
+// A flipped bit anywhere in a node's log is detected, at the latest when it is read. No wrong data is returned, and the
+// replica is rebuilt automatically. With some seeds the flips hit only void data, and no rebuild is needed.
 func TestFlippedBitIsRepairedByTheOthers(t *testing.T) {
 	rebuilt := 0
 	for seed := range uint64(16) {
@@ -38,7 +37,7 @@ func TestFlippedBitIsRepairedByTheOthers(t *testing.T) {
 				flip(t, w.disks[broken.id], rand.New(rand.NewPCG(seed, 1)))
 				broken = w.start(broken.id, three...)
 				ps = append(rest, broken)
-				first := broken.group // nil: found at the start
+				first := broken.group // nil if the corruption was found at startup
 				if first != nil {
 					readAll(t, broken)
 				}
@@ -61,8 +60,8 @@ func TestFlippedBitIsRepairedByTheOthers(t *testing.T) {
 	}
 }
 
-// A node whose disk cannot read the end of its log starts, and its replica, which may have acknowledged
-// what was there, gives no vote before the others have filled it.
+// A node starts even if the end of its log is unreadable. Its replica may have acknowledged the lost entries, so it
+// does not vote until it has resynchronized.
 func TestUnreadableEndOfTheLogIsRepairedByTheOthers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -77,7 +76,7 @@ func TestUnreadableEndOfTheLogIsRepairedByTheOthers(t *testing.T) {
 		rest := without(ps, broken)
 		broken.kill()
 		d := w.disks[broken.id]
-		d.snapshots.clear() // taken as the process ended
+		d.snapshots.clear() // drop the snapshot taken at shutdown
 		const tail = "log/0000000000000001.seg"
 		b, err := d.fs.Peek(tail)
 		if err != nil {
@@ -104,7 +103,7 @@ func TestUnreadableEndOfTheLogIsRepairedByTheOthers(t *testing.T) {
 	})
 }
 
-// What was lost of a log before a group began was not the group's, though nobody knows whose it was.
+// Data that the log lost before a group was created cannot belong to that group, even though its owner is unknown.
 func TestAGroupBeginsOnDamagedLogs(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -135,7 +134,7 @@ func TestAGroupBeginsOnDamagedLogs(t *testing.T) {
 	})
 }
 
-// Unless the votes were lost, too: the group may have had all that it had there.
+// If the votes were lost too, a group cannot be assumed to be new: all its entries may have been in the lost data.
 func TestAGroupThatMayHaveBeenLostDoesNotBegin(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -165,7 +164,7 @@ func TestAGroupThatMayHaveBeenLostDoesNotBegin(t *testing.T) {
 	})
 }
 
-// What a disk cannot read once it may read again. The only replica of a group does not give it up before.
+// A read error may be temporary, so a group's only replica is read again instead of being discarded.
 func TestTheOnlyReplicaIsLookedAtAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -194,7 +193,7 @@ func TestTheOnlyReplicaIsLookedAtAgain(t *testing.T) {
 	})
 }
 
-// flip changes a bit of one of the segments, at a place that was written.
+// flip flips a random bit in the written part of a segment.
 func flip(t *testing.T, d *disk, rng *rand.Rand) {
 	t.Helper()
 	names, err := d.fs.ReadDir("log")
@@ -213,14 +212,14 @@ func flip(t *testing.T, d *disk, rng *rand.Rand) {
 	}
 }
 
-// readAll reads every message that is left; what is read is right.
+// readAll reads every remaining message and checks that each successful read returns the right data.
 func readAll(t *testing.T, p *process) {
 	t.Helper()
 	var items []queue.Item
 	p.group.Locked(func(s *queue.State) {
 		q := s.Queue(theQueue)
 		if q == nil {
-			return // it had no snapshot, and has applied nothing yet
+			return // no snapshot, and nothing applied yet
 		}
 		for seq := uint64(0); ; {
 			it, ok := q.After(seq)
@@ -237,8 +236,7 @@ func readAll(t *testing.T, p *process) {
 	}
 }
 
-// An entry that is damaged before it was applied stops this replica alone: Raft, which panics over
-// what it cannot apply, never hears of it.
+// A corrupt entry that is not applied yet stops only this replica. Raft never sees the error, because it would panic.
 func TestDamagedEntryIsNeverApplied(t *testing.T) {
 	for name, whose := range map[string]func(ps []*process, l *process) *process{
 		"follower": func(ps []*process, l *process) *process { return without(ps, l)[0] },
@@ -261,12 +259,12 @@ func TestDamagedEntryIsNeverApplied(t *testing.T) {
 				}
 				w.prefer(broken.id)
 				w.cache = 1 << 10                    // from now on every entry is read from the disk
-				w.disks[broken.id].snapshots.clear() // taken as the process ended
+				w.disks[broken.id].snapshots.clear() // drop the snapshot taken at shutdown
 				broken = w.start(broken.id, three...)
 				if broken.group == nil {
 					t.Fatal("the replica was damaged at its start")
 				}
-				flipBody(t, w.disks[broken.id]) // Raft has read all, and applies it when there is a majority
+				flipBody(t, w.disks[broken.id]) // Raft has read the log, and rereads it to apply it once there is a majority
 				ps = []*process{broken}
 				for _, p := range rest {
 					ps = append(ps, w.start(p.id, three...))

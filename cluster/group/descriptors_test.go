@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// A process that has no file descriptor left cannot read its log, though nothing is wrong with that: what
-// was committed is applied when there is one again, and no replica is given up.
+// A process without free file descriptors cannot read its log, although the log is intact. Committed entries are
+// applied once a descriptor is available, and no replica is discarded.
 func TestReplicasWaitForADescriptor(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -24,9 +24,9 @@ func TestReplicasWaitForADescriptor(t *testing.T) {
 		for _, p := range ps {
 			p.kill()
 		}
-		w.cache, w.files = 1<<10, 1 // every entry is read from the disk, and its file is opened for that
+		w.cache, w.files = 1<<10, 1 // every read must open a file
 		w.disks[short.id].snapshots.clear()
-		w.prefer(short.id) // it may lead at first, and must not for long
+		w.prefer(short.id) // it may become leader, but must step down soon
 		short = w.start(short.id, three...)
 		disk := w.disks[short.id].fs
 		disk.FailOpens(syscall.EMFILE)
@@ -39,7 +39,7 @@ func TestReplicasWaitForADescriptor(t *testing.T) {
 			t.Errorf("%d entries were applied without a descriptor", applied)
 		}
 		mustPropose(t, awaitLeading(t, ps[1:]), large(61))
-		// One that stops meanwhile does not wait for ever.
+		// Stopping the node must not wait for a descriptor.
 		stopped := make(chan struct{})
 		go func() {
 			short.stopHosts()
@@ -66,7 +66,7 @@ func TestReplicasWaitForADescriptor(t *testing.T) {
 	})
 }
 
-// Nor is one that could not be opened: that is tried again.
+// A replica that cannot be opened for lack of a descriptor is not discarded. The open is retried.
 func TestAReplicaThatCannotBeOpenedForWantOfADescriptorIsNotDamaged(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -103,7 +103,7 @@ func TestAReplicaThatCannotBeOpenedForWantOfADescriptorIsNotDamaged(t *testing.T
 	})
 }
 
-// Raft begins with an older snapshot when it cannot open the newest, and misses what the log has released since.
+// If Raft cannot open the newest snapshot, it falls back to an older one, and then misses the entries released since.
 func TestNoOlderSnapshotIsTakenForWantOfADescriptor(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := often(newWorld(t))
@@ -126,7 +126,7 @@ func TestNoOlderSnapshotIsTakenForWantOfADescriptor(t *testing.T) {
 		shelf.mu.Lock()
 		shelf.opened = 0
 		shelf.refuse = func(opened int) error {
-			if opened == 2 { // it was there a moment ago
+			if opened == 2 { // the first open succeeded
 				return syscall.EMFILE
 			}
 			return nil

@@ -12,7 +12,7 @@ import (
 // fail handles a failed snapshot write. A disk failure ends Run, as it does for the log, so that the process exits
 // and other nodes take over. A full disk does not, because space may become free again.
 func (h *Host) fail(group uint64, err error) {
-	if !errors.Is(err, syscall.EIO) && !errors.Is(err, syscall.EROFS) { // as a file system becomes that has failed
+	if !errors.Is(err, syscall.EIO) && !errors.Is(err, syscall.EROFS) { // a failed file system is remounted read-only
 		return
 	}
 	h.stopForDisk(fmt.Errorf("group %d: write snapshot: %w", group, err))
@@ -23,7 +23,7 @@ func (h *Host) stopForDisk(err error) {
 	h.failing.Store(true)
 	select {
 	case h.failed <- err:
-	default: // it ends already
+	default: // Run is already stopping
 	}
 }
 

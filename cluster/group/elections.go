@@ -8,9 +8,9 @@ import (
 // elections counts the elections of the last hour, in one bucket per minute.
 type elections struct {
 	mu      sync.Mutex
-	term    uint64 // of the last leader; 0: none was heard of yet
+	term    uint64 // term of the last known leader; 0 if none was seen yet
 	minutes [60]struct {
-		number int64 // since 1970
+		number int64 // minutes since the Unix epoch
 		held   uint64
 	}
 }

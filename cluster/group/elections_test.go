@@ -10,13 +10,13 @@ func TestElectionsOfTheLastHour(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	for _, step := range []struct {
 		after time.Duration
-		term  uint64 // somebody leads in
+		term  uint64 // term in which a leader is observed
 		want  uint64
 	}{
-		{0, 7, 0}, // who knows when that was
+		{0, 7, 0}, // the time of the first leader's election is unknown
 		{time.Minute, 7, 0},
 		{time.Second, 8, 1},
-		{time.Second, 12, 2}, // nobody won in between
+		{time.Second, 12, 2}, // terms 9 to 11 had no winner
 		{30 * time.Minute, 13, 3},
 		{29 * time.Minute, 13, 3},
 		{2 * time.Minute, 13, 1},

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// A node that yields leads nothing, whatever the others prefer, until it yields no more.
+// An ineligible node leads no group until it is eligible again, even if it is the preferred leader.
 func TestANodeThatYieldsLeadsNothing(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -62,8 +62,8 @@ func TestHandOverEndsWhenNobodyTakesOver(t *testing.T) {
 	})
 }
 
-// Whoever is known to yield is not asked: the leader does not resign for nothing, and
-// serves on without a break.
+// The leader does not try a transfer to a node that is known to be ineligible, so it keeps serving without
+// interruption.
 func TestNobodyIsAskedWhoIsKnownToYield(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -88,7 +88,7 @@ func TestNobodyIsAskedWhoIsKnownToYield(t *testing.T) {
 	})
 }
 
-// Who refused the leadership may take it later, in the same term.
+// A node that refused a leadership transfer can accept a later one in the same term.
 func TestARefusalIsNotForTheTerm(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -116,8 +116,7 @@ func TestARefusalIsNotForTheTerm(t *testing.T) {
 	})
 }
 
-// A member that is gone for good is removed at once, also while what replaces it has not
-// come yet.
+// A forgotten member is removed immediately, even before its replacement has joined.
 func TestAForgottenMemberIsRemovedFirst(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -126,7 +125,7 @@ func TestAForgottenMemberIsRemovedFirst(t *testing.T) {
 		mustPropose(t, l, configure)
 		dead := without(ps, l)[0]
 		dead.kill()
-		target := []string{l.id, without(ps, l)[1].id, "d@1"} // d does not run
+		target := []string{l.id, without(ps, l)[1].id, "d@1"} // d is not running
 		deadline := time.Now().Add(10 * time.Second)
 		for time.Now().Before(deadline) {
 			if err := l.group.Move(t.Context(), target, []string{dead.id}); err != nil && !errors.Is(err, ErrMoving) {
@@ -149,7 +148,7 @@ func TestAForgottenMemberIsRemovedFirst(t *testing.T) {
 	})
 }
 
-// Whoever chose the target may not have known yet that one of it is dead.
+// The target may have been chosen before one of its nodes was known to be dead.
 func TestAVoterStaysWhileTheRestIsNoMajority(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -185,7 +184,7 @@ func TestADeadVoterIsRemovedBeforeOneThatIsNeededUntilThen(t *testing.T) {
 	}
 }
 
-// Any node may drive a move: the leader dies in the middle of it, and the next goes on.
+// Any leader can continue a move. Here the leader dies partway through, and the next one finishes it.
 func TestAMoveOutlivesItsDriver(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -197,7 +196,7 @@ func TestAMoveOutlivesItsDriver(t *testing.T) {
 		}
 		rest := without(ps, l)
 		d := w.start("d@1")
-		target := []string{rest[0].id, rest[1].id, "d@1"} // the leader itself goes
+		target := []string{rest[0].id, rest[1].id, "d@1"} // the target excludes the leader
 		if err := l.group.Move(t.Context(), target, nil); !errors.Is(err, ErrMoving) {
 			t.Fatalf("the first step: %v", err)
 		}

@@ -11,8 +11,9 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 )
 
-// A group that has lost its majority goes on with what one replica has, or with nothing. The others, who come
-// back with more and may even elect a leader, do not disturb it, and have what it has in the end.
+// A group that has lost its majority is force-recovered from one replica, or as an empty group. The other replicas
+// return with longer logs and may even elect a leader. They do not disturb the recovered group, and they converge on
+// its state.
 func TestAGroupBeginsAgain(t *testing.T) {
 	for _, empty := range []bool{false, true} {
 		bubble(t, func(t *testing.T) {
@@ -87,7 +88,7 @@ func TestAGroupBeginsAgain(t *testing.T) {
 				}
 			}
 
-			// What it was before has no part in what comes: each of them may fail.
+			// The recovery source has no special role afterward: any replica may fail.
 			heir.kill()
 			l = awaitLeading(t, back)
 			mustPropose(t, l, padded(first+1))
@@ -97,8 +98,8 @@ func TestAGroupBeginsAgain(t *testing.T) {
 	}
 }
 
-// A damaged replica that waits for a leader is given up when the group begins again without it, and not when
-// the group was to go on with just this one.
+// A corrupt replica that is waiting for a leader is discarded when the group is recovered from another replica. It is
+// kept if it is the recovery source itself.
 func TestADamagedReplicaInANewLife(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -131,7 +132,8 @@ func TestADamagedReplicaInANewLife(t *testing.T) {
 	})
 }
 
-// Nobody gives up what it has before the heir has begun: if that never does, the group goes on with another.
+// No replica discards its data before the recovery source has started the new epoch. If it never does, the group can be
+// recovered from another replica.
 func TestAnHeirThatNeverBegins(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -167,7 +169,7 @@ func TestAnHeirThatNeverBegins(t *testing.T) {
 	})
 }
 
-// hiding is a log that has no body of one entry any more.
+// hiding is a log that lacks the body of one entry.
 type hiding struct {
 	Entries
 	index uint64
@@ -182,7 +184,7 @@ func (h hiding) Payload(index uint64) ([]byte, bool, error) {
 	return h.Entries.Payload(index)
 }
 
-// thinned is a log in which the messages of one entry were left out, as on the node that sent its body.
+// thinned is a log in which one entry has lost its messages, as if the snapshot's sender had compacted it.
 type thinned struct {
 	Entries
 	index uint64
@@ -198,8 +200,8 @@ func (l thinned) Payload(index uint64) ([]byte, bool, error) {
 	return batch, fromDisk, err
 }
 
-// An heir may have been sent a snapshot, and not yet the entries that settled messages of it: their bodies were
-// not sent, or without these messages. It goes on without them.
+// A recovery source may have received a snapshot, but not the later entries that settle some of its messages. The
+// bodies of those messages were never sent, so the group continues without them.
 func TestAnHeirThatLagged(t *testing.T) {
 	for name, wrap := range map[string]func(Entries, uint64) Entries{
 		"an entry is missing":  func(e Entries, index uint64) Entries { return hiding{e, index} },

@@ -23,16 +23,16 @@ type fsm struct {
 	entries    Entries
 	applied    func(group uint64, touched []queue.ID)
 	growth     *growth
-	took       *log.Times  // to apply what was committed together
+	took       *log.Times  // time to apply each batch of committed entries
 	onCorrupt  func(error) // must not block
 	onTooNew   func(error) // the data requires a newer version; must not block
 	restoreErr error       // why the last Restore failed; owned by the Raft goroutine that restores
 
 	mu      sync.Mutex
 	state   *queue.State
-	last    uint64 // the entry that was applied last: of those that Raft hands on
+	last    uint64 // index of the last entry that Raft passed to ApplyBatch
 	awaited awaited
-	halted  error // level.ErrUnknown, errDamaged, or log.NoDescriptor: nothing is applied any more
+	halted  error // why nothing more is applied, such as level.ErrUnknown or errCorruptReplica
 
 	captures []*Capture // that are not cut yet; guarded by mu
 }
@@ -42,7 +42,7 @@ type fsm struct {
 // before a restart. No message is read before those entries are applied: only a leader reads, and a leader has
 // applied everything that was ever committed.
 type awaited struct {
-	settledBy uint64   // once this entry is applied nothing may be missing
+	settledBy uint64   // no live body may be missing once this entry is applied
 	entries   []uint64 // ascending
 }
 
@@ -59,8 +59,7 @@ func (f *fsm) locked(inspect func(*queue.State)) {
 // Apply applies one entry.
 func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 
-// ApplyBatch applies entries in order; each answer is a []queue.Answer, or the error that says
-// why nothing is applied.
+// ApplyBatch applies entries in order. Each result is a []queue.Answer, or the error that halted the state machine.
 func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	answers := make([]any, len(logs))
 	var touched []queue.ID
@@ -103,22 +102,21 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	return answers
 }
 
-// decode reads an entry; the error is level.ErrUnknown.
+// decode decodes an entry. The only error that it returns is level.ErrUnknown.
 func (f *fsm) decode(l *raft.Log) ([]queue.Command, error) {
 	if l.Type != raft.LogCommand {
 		return nil, nil
 	}
 	commands, err := queue.Decode(l.Data)
 	if err != nil && !errors.Is(err, level.ErrUnknown) {
-		// Every replica has this entry: going on without it would make them differ
-		// from those of a version that can read it.
+		// The entry is committed. Skipping it would make this replica diverge from replicas that can decode it.
 		panic(fmt.Sprintf("group %d: cannot decode committed entry %d: %v", f.group, l.Index, err))
 	}
 	return commands, err
 }
 
-// halt stops applying, for good: the state stays what it was before the entry or snapshot of a
-// newer build, which finds all of it in the log. The caller holds mu.
+// halt permanently stops applying, because an entry or snapshot needs a newer version. The state stays as it was, and
+// the log keeps all entries for that version. The caller holds mu.
 func (f *fsm) halt(err error) {
 	if f.halted == nil {
 		f.halted = fmt.Errorf("group %d: %w", f.group, err)
@@ -126,7 +124,7 @@ func (f *fsm) halt(err error) {
 	}
 }
 
-// stop stops applying, for good: an entry cannot be read.
+// stop permanently stops applying, because an entry cannot be read.
 func (f *fsm) stop(cause error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -144,7 +142,7 @@ func (f *fsm) checkAwaited() error {
 	return f.complete()
 }
 
-// caughtUp says that all entries that were ever committed are applied.
+// caughtUp is called once all committed entries are applied. It fails if the fsm has halted or a body is missing.
 func (f *fsm) caughtUp() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -154,7 +152,7 @@ func (f *fsm) caughtUp() error {
 	return f.complete()
 }
 
-// complete looks whether nothing is missing any more. The caller holds mu.
+// complete checks that none of the entries with a missing body is still live. The caller holds mu.
 func (f *fsm) complete() error {
 	missing := f.awaited.entries
 	f.awaited = awaited{}
@@ -229,8 +227,8 @@ func (f *fsm) live(index uint64) (found bool) {
 	return found
 }
 
-// LiveEntries implements log.Live. What was not applied yet is all needed, whatever
-// it is: bodies come before the snapshot that they belong to.
+// LiveEntries implements log.Live. Every entry that is not applied yet counts as live, because bodies arrive before the
+// snapshot that they belong to.
 func (f *fsm) LiveEntries(first, last uint64, yield func(index uint64, ordinals []uint32) bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -246,9 +244,8 @@ func (f *fsm) LiveEntries(first, last uint64, yield func(index uint64, ordinals 
 	}
 }
 
-// A snapshot is magic and version, the index of the entry that was applied last,
-// the length of the state, and the state in broker/queue's encoding. Bodies are
-// not in it: they are in the log of the node that took it.
+// A snapshot consists of the magic and version, the last applied index, the length of the state, and the state in
+// broker/queue's encoding. Message bodies are not included. They are in the log of the node that took it.
 const (
 	snapshotMagic = "WGS\x02"
 	snapshotHead  = len(snapshotMagic) + 16
@@ -257,19 +254,17 @@ const (
 
 var errSnapshot = errors.New("unreadable snapshot")
 
-// Snapshot takes the runs and counters; they are small. It only notes that they are
-// to be encoded, which Persist does while entries are applied.
+// Snapshot freezes the runs and counters, which are small. Persist encodes them while entries continue to be applied.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.halted != nil {
-		return nil, f.halted // Raft counts what is not applied
+		return nil, f.halted // Raft would label the snapshot with an index that was never applied
 	}
 	return &snapshot{fsm: f, frozen: f.state.Freeze(), last: f.last, at: f.growth.now()}, nil
 }
 
-// Restore replaces the state by a snapshot's. It reads no bodies, but looks whether
-// they are there.
+// Restore replaces the state with a snapshot. It checks that the bodies are present, but does not read them.
 func (f *fsm) Restore(r io.ReadCloser) error {
 	defer r.Close()
 	f.restoreErr = f.restore(r)
@@ -338,7 +333,7 @@ func readSnapshot(r io.Reader) (state *queue.State, last uint64, bytes int, err 
 	return state, last, len(b), nil
 }
 
-// snapshotPart is about how much of a state is encoded while nothing is applied.
+// snapshotPart is the approximate number of bytes that are encoded each time the state is locked.
 const snapshotPart = 64 << 10
 
 type snapshot struct {
@@ -348,8 +343,7 @@ type snapshot struct {
 	at     mark
 }
 
-// Persist writes the snapshot and says how much of the log Raft is to keep, which
-// looks at that right afterwards.
+// Persist writes the snapshot and sets how many entries Raft keeps. Raft reads that setting right afterward.
 func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 	for more := true; more; {
 		s.fsm.locked(func(*queue.State) { more = s.frozen.Encode(snapshotPart) })
@@ -378,7 +372,7 @@ func (s *snapshot) write(w io.Writer, size int) error {
 	return nil
 }
 
-// Release lets the state go, encoded or not.
+// Release unfreezes the state, whether or not it was encoded.
 func (s *snapshot) Release() {
 	s.fsm.locked(func(*queue.State) { s.frozen.End() })
 }

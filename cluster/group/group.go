@@ -18,15 +18,15 @@ import (
 )
 
 const (
-	// maxProposals bounds what waits for Raft's answer; beyond it Propose blocks.
+	// maxProposals limits the proposals that are waiting for Raft's result. Beyond it, Propose blocks.
 	maxProposals = 4096
-	// proposeTimeout bounds the wait for Raft to take a batch in.
+	// proposeTimeout limits the wait for Raft to accept a batch.
 	proposeTimeout = 10 * time.Second
-	// barrierTimeout bounds the wait of a new leader for its own log.
+	// barrierTimeout is the timeout of the barrier with which a new leader waits for its log to be applied.
 	barrierTimeout = 10 * time.Second
 	// responseTimeout is how long a stopping replica waits for Raft's last responses before it closes its transport.
 	responseTimeout = 15 * time.Second
-	// barrierPause is how long a leader whose barrier failed waits before another.
+	// barrierPause is the delay before a leader retries a failed barrier.
 	barrierPause = 100 * time.Millisecond
 )
 
@@ -49,13 +49,13 @@ type Group struct {
 	learners         learners
 	pendingRemoval   voterRemoval
 	transferRequests chan string        // wakes rebalance with a transfer target; "": the preferred node
-	retire           context.CancelFunc // ends run; guarded by the host's mu, nil before it runs
-	openedIn         uint64             // term
-	elections        elections          // of the last hour
-	isCutOff         atomic.Bool        // its log cannot be read: it speaks to nobody any more
+	retire           context.CancelFunc // stops run; guarded by Host.mu; nil until run starts
+	openedIn         uint64             // the term when the replica was opened
+	elections        elections          // elections in the last hour
+	isCutOff         atomic.Bool        // the log is unreadable, so the replica no longer communicates
 
-	latency  atomic.Int64 // of the last batch that was proposed here and applied
-	ledSince atomic.Int64 // in ns since 1970; 0: this node does not lead
+	latency  atomic.Int64 // latency of the last applied batch that this node proposed
+	ledSince atomic.Int64 // Unix nanoseconds; 0 if this node is not the leader
 
 	leadership    atomic.Pointer[leadership] // the latest; nil before the first
 	steppedDownIn atomic.Uint64              // term; see stepDown
@@ -65,16 +65,16 @@ type Group struct {
 	level atomic.Uint64 // at most the level of the state; see raiseFor
 
 	proposing sync.Mutex     // keeps proposals in the order of their futures
-	stopping  bool           // Raft takes nothing more
-	ended     bool           // nobody passes answers on any more
-	proposals chan *proposal // pointers: every replica has room for all, which becomes resident as it leads
-	calls     sync.WaitGroup // what Raft still owes an answer
+	stopping  bool           // no further calls to Raft are allowed
+	ended     bool           // results are no longer delivered
+	proposals chan *proposal // pointers keep the buffer small; it becomes resident memory on a leader
+	calls     sync.WaitGroup // calls to Raft that have not completed
 	closed    chan struct{}
 	pauses    Pauses
 }
 
 type proposal struct {
-	future raft.ApplyFuture // nil: refused with err
+	future raft.ApplyFuture // nil if the proposal was refused with err
 	err    error
 	at     time.Time // when it was proposed
 	done   func([]queue.Answer, error)
@@ -82,14 +82,14 @@ type proposal struct {
 
 var errStopping = fmt.Errorf("%w: the replica on this node is stopping", leader.ErrNotLeading)
 
-// ID is the group's number.
+// ID returns the group's ID.
 func (g *Group) ID() uint64 { return g.id }
 
 // Leader is the ServerID of the leader as this replica sees it, or "".
 func (g *Group) Leader() string { return g.transport.Leader() }
 
-// Propose appends a batch; see leader.Log. What cannot be decoded is refused
-// here: in the log it would stop every replica.
+// Propose appends a batch; see leader.Log. It rejects a batch that cannot be decoded, because such an entry would stop
+// every replica.
 func (g *Group) Propose(batch []byte, done func([]queue.Answer, error)) {
 	p := &proposal{done: done}
 	commands, err := queue.Decode(batch)
@@ -102,8 +102,8 @@ func (g *Group) Propose(batch []byte, done func([]queue.Answer, error)) {
 	}
 }
 
-// enqueue puts a proposal in line, for Raft and for its answer; false: the group
-// is closed, or has stepped down with a stalled disk, and nobody would answer.
+// enqueue submits a proposal to Raft and queues it for its result. It returns false if no result would be delivered,
+// because the group is closed or has stepped down with a stalled disk.
 func (g *Group) enqueue(p *proposal, batch []byte) bool {
 	g.proposing.Lock()
 	defer g.proposing.Unlock()
@@ -123,9 +123,8 @@ func (g *Group) enqueue(p *proposal, batch []byte) bool {
 	return true
 }
 
-// begin says whether Raft may be asked for something now; whoever was told yes
-// calls g.calls.Done once it has answered. A Raft that is shut down leaves some
-// of its futures without an answer, so it is not shut down before that.
+// begin reports whether Raft may be called. If so, the caller must call g.calls.Done when the call completes. Shutdown
+// waits for these calls, because a stopped Raft never completes some of its futures.
 func (g *Group) begin() bool {
 	g.proposing.Lock()
 	defer g.proposing.Unlock()
@@ -184,14 +183,14 @@ func (p *proposal) settle() {
 		switch r := p.future.Response().(type) {
 		case []queue.Answer:
 			p.done(r, nil)
-		case error: // committed, and applied by others
+		case error: // committed, but only the other replicas apply it
 			p.done(nil, fmt.Errorf("%w: %w", leader.ErrUnavailable, r))
 		default:
 			panic(fmt.Sprintf("group: unexpected state machine response of type %T", r))
 		}
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		p.done(nil, fmt.Errorf("%w: %w", leader.ErrNotLeading, err))
-	default: // leadership lost on the way, shutdown, timeout: it may be committed or not
+	default: // lost leadership, shutdown or timeout: the batch may or may not be committed
 		p.done(nil, fmt.Errorf("%w: %w", leader.ErrUnavailable, err))
 	}
 }
@@ -215,16 +214,16 @@ func (g *Group) Encoded(ref queue.Ref) ([]byte, error) {
 	return queue.EncodedMessage(batch, ref.Ordinal)
 }
 
-// Locked runs f while nothing is applied.
+// Locked calls f with the state locked, so that no entry is applied meanwhile.
 func (g *Group) Locked(f func(*queue.State)) { g.fsm.locked(f) }
 
-// Leased tells whether nobody else can lead the group now.
+// Leased reports whether this node holds the leader lease, which means that no other node can be the leader.
 func (g *Group) Leased() bool { return time.Now().Before(g.transport.Lease()) }
 
-// Latency is how long the last batch that was proposed here took until it was committed and applied; 0: none was.
+// Latency returns the time from proposal to apply of the last batch proposed on this node, or 0 if there was none.
 func (g *Group) Latency() time.Duration { return time.Duration(g.latency.Load()) }
 
-// Status is what listings show of a replica.
+// Status describes a replica for listings.
 type Status struct {
 	ID       uint64
 	State    string
@@ -232,12 +231,12 @@ type Status struct {
 	Term     uint64
 	Last     uint64
 	Applied  uint64
-	Level    uint64   // that its log has turned on
+	Level    uint64   // the level that the group's log has enabled
 	Replicas []string // voters
 	Learners []string // non-voters
 }
 
-// Status reports what this replica knows.
+// Status returns this replica's view of the group.
 func (g *Group) Status() Status {
 	s := Status{
 		ID: g.id, State: g.raft.State().String(), Leader: g.Leader(),
@@ -256,7 +255,7 @@ func (g *Group) Status() Status {
 	return s
 }
 
-// run follows leadership until ctx ends.
+// run reacts to leadership changes until ctx is canceled.
 func (g *Group) run(ctx context.Context) {
 	var parts sync.WaitGroup
 	defer parts.Wait()
@@ -269,7 +268,7 @@ func (g *Group) run(ctx context.Context) {
 		if !leads {
 			select {
 			case <-ctx.Done():
-				<-g.closed // Host.Run stops Raft, and answers go on until then
+				<-g.closed // keep delivering results until Host.Run has stopped Raft
 				return
 			case leads = <-g.changes:
 			}
@@ -279,8 +278,8 @@ func (g *Group) run(ctx context.Context) {
 	}
 }
 
-// leadUntilChange leads until Raft says otherwise or ctx ends; it reports
-// whether a new term of leading begins.
+// leadUntilChange serves as leader until Raft reports a leadership change or ctx is canceled. It reports whether this
+// node is the leader again.
 func (g *Group) leadUntilChange(ctx context.Context) (again bool) {
 	leading, stop := context.WithCancel(ctx)
 	g.leadership.Store(&leadership{term: g.raft.CurrentTerm(), ended: leading.Done(), end: stop})
@@ -309,8 +308,8 @@ func (g *Group) lead(ctx context.Context) {
 		if ctx.Err() != nil || g.raft.State() != raft.Leader {
 			return
 		}
-		// A transfer of the leadership is under way, or nothing can be committed:
-		// it ends in another leader, or goes on here.
+		// A leadership transfer is in progress, or nothing can be committed. Either another node takes over or a retry
+		// succeeds.
 		g.logger.Warn("new queue group leader cannot commit log entries yet; retrying", "error", err)
 		select {
 		case <-ctx.Done():
@@ -322,7 +321,7 @@ func (g *Group) lead(ctx context.Context) {
 	case g.steppedDown():
 		return
 	case errors.Is(err, level.ErrUnknown), log.NoDescriptor(err), errors.Is(err, errAwaitsCopy):
-		return // it is being closed
+		return // the replica is being closed
 	case err != nil:
 		g.fsm.onCorrupt(err)
 		return
@@ -341,14 +340,15 @@ func (g *Group) lead(ctx context.Context) {
 
 // stop transfers leadership if this node has it, takes a final snapshot, and shuts Raft down.
 func (g *Group) stop() error {
-	// Nothing keeps Raft's answers for ever: neither those who hear it, nor an entry that it waits to read.
+	// Cut the replica off if Raft's pending calls take too long. They could otherwise wait forever, for followers that
+	// still accept this leader or for an entry that cannot be read.
 	defer time.AfterFunc(responseTimeout, func() {
 		g.isCutOff.Store(true)
 		g.closeTransport()
 	}).Stop()
 	g.transport.Yield(true)
 	if g.raft.State() == raft.Leader {
-		if err := g.transferToAnyVoter(context.Background()); err != nil { // the host's has ended; what is waited for is bounded
+		if err := g.transferToAnyVoter(context.Background()); err != nil { // the host's context is canceled; each wait has a timeout
 			g.logger.Debug("leadership transfer failed", "error", err)
 		}
 	}
@@ -358,8 +358,8 @@ func (g *Group) stop() error {
 	if retire != nil {
 		retire()
 	}
-	// A leader that cannot read its log, and is heard by followers that lack some of it, would lead on, and
-	// never answer for what they lack.
+	// A leader that cannot read its log would stay leader as long as its followers receive heartbeats, but could never
+	// commit the entries that they lack.
 	if _, err := g.entries.LastIndex(); errors.Is(err, log.ErrCorrupt) || (g.repairer != nil && len(g.repairer.records.CorruptRecords()) > 0) {
 		g.closeTransport()
 	}
@@ -367,14 +367,14 @@ func (g *Group) stop() error {
 	g.proposing.Lock()
 	g.stopping = true
 	g.proposing.Unlock()
-	g.calls.Wait() // a leader without a majority steps down within its lease, and answers
+	g.calls.Wait() // a leader without a majority steps down within its lease, which completes the calls
 	down := g.raft.Shutdown()
-	g.closeTransport() // what waits for a peer ends, or Raft would wait for it
+	g.closeTransport() // abort requests to peers, or Shutdown would wait for them
 	err := down.Error()
 	g.proposing.Lock()
 	g.ended = true
 	g.proposing.Unlock()
-	close(g.closed) // what is in line is still answered
+	close(g.closed) // queued proposals still get their results
 	if err != nil {
 		return fmt.Errorf("stop group %d: %w", g.id, err)
 	}

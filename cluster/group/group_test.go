@@ -108,7 +108,7 @@ func TestConfirmedSurvivesEveryLeadersDeath(t *testing.T) {
 					}
 				})
 			}
-			time.Sleep(time.Duration(round) * 100 * time.Microsecond) // some are under way
+			time.Sleep(time.Duration(round) * 100 * time.Microsecond) // some proposals are in flight
 			start := time.Now()
 			l.kill()
 			for range 20 {
@@ -126,7 +126,7 @@ func TestConfirmedSurvivesEveryLeadersDeath(t *testing.T) {
 			ps = append(rest, w.start(l.id, three...))
 			time.Sleep(3 * time.Second)
 		}
-		if slow > 1 { // votes may be split now and then
+		if slow > 1 { // allow for an occasional split vote
 			t.Errorf("%d of 12 times it took more than a second until another led", slow)
 		}
 		awaitLeading(t, ps)
@@ -179,8 +179,8 @@ func TestAllKilledAtOnceComeBackWithEverything(t *testing.T) {
 	})
 }
 
-// A message that died is in no queue any more; until it is safe elsewhere it must outlive
-// whatever happens to the replicas.
+// A dead-lettered message has left its queue. Until its target has stored it, it must survive any failure of the
+// replicas.
 func TestDeadLettersSurviveTheDeathOfAll(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -362,12 +362,12 @@ func TestPartitionedLeaderIsReplacedAndRejoins(t *testing.T) {
 		bubble(t, func(t *testing.T) { all = append(all, replaced(t)) })
 	}
 	slices.Sort(all)
-	if all[2] > 4*time.Second || all[4] > 8*time.Second { // more than usual only where votes are split
+	if all[2] > 4*time.Second || all[4] > 8*time.Second { // only split votes should take longer than usual
 		t.Errorf("replaced after %v", all)
 	}
 }
 
-// replaced cuts a leader off, tells how long it takes until another leads, and lets it return.
+// replaced partitions the leader, measures the time until another node leads, and heals the partition.
 func replaced(t *testing.T) (took time.Duration) {
 	t.Helper()
 	w := newWorld(t)
@@ -406,7 +406,7 @@ func TestRetiredAtTheEndIsStopped(t *testing.T) {
 		p.host.mu.Lock()
 		ended, end := context.WithCancel(p.host.ctx)
 		end()
-		p.host.ctx = ended // Run has not seen it yet
+		p.host.ctx = ended // Run has not noticed the cancellation yet
 		p.host.mu.Unlock()
 		if err := p.host.Retire(theGroup); err != nil {
 			t.Fatal(err)
@@ -420,7 +420,7 @@ func TestRetiredAtTheEndIsStopped(t *testing.T) {
 		case <-stopped:
 		case <-time.After(time.Minute):
 			t.Error("the host does not end")
-			p.group.stop() // for the rest of the test
+			p.group.stop() // let the test finish
 		}
 	})
 }

@@ -6,29 +6,28 @@ import (
 	"time"
 )
 
-// growth counts what a group's log has grown by since the last snapshot, and where
-// in the log how many bytes lie: to say when a snapshot is due, and which entries
-// are kept behind it. An idle group costs nothing.
+// growth tracks how much a group's log has grown since the last snapshot, and how its bytes are distributed. It decides
+// when a snapshot is due and how many trailing entries are kept. An idle group costs nothing.
 type growth struct {
 	limits SnapshotLimits
-	due    chan struct{} // has one when a snapshot is due
-	// cut hears with each snapshot up to which entry nothing needs to be kept for
-	// followers that lag, and up to which nothing may be kept for any; 0: all is.
+	due    chan struct{} // signals that a snapshot is due
+	// cut is called after each snapshot. Entries up to index need not be kept for lagging followers. Entries up to
+	// atLeast must not be kept for any follower. 0 means that all are kept.
 	cut func(index, atLeast uint64)
 
 	mu               sync.Mutex
-	end              mark      // of what was applied
-	last             mark      // of the last snapshot
-	size             int       // its bytes
-	takenAt          time.Time // when it was taken; zero: before the start
-	marks            []mark    // now and then, ascending
+	end              mark      // position of the last applied entry
+	last             mark      // position of the last snapshot
+	size             int       // size of the last snapshot
+	takenAt          time.Time // time of the last snapshot; zero if it predates this start
+	marks            []mark    // sampled positions, ascending
 	idleCheckPending bool      // checkIdle is scheduled
 	empty            bool      // the state has no messages
 	idleAt           mark      // where the group was last found idle with an unneeded log
-	cleared          int64     // end.bytes when it last let go of all its log
+	cleared          int64     // value of end.bytes when the whole log was last released
 }
 
-// mark is a place in the log: what was applied up to there, since the start.
+// mark is a log position, with the entries and bytes applied between startup and that position.
 type mark struct {
 	index   uint64
 	bytes   int64
@@ -36,13 +35,13 @@ type mark struct {
 }
 
 const (
-	entryBytes = 64 // what an entry costs beside its data, about
+	entryBytes = 64 // approximate overhead of an entry
 	// idleTime is how long a group must apply nothing to count as idle.
 	idleTime = 10 * time.Second
-	// marksKept is how many parts the trailing bytes are told apart in.
+	// marksKept is the number of marks per SnapshotLimits.Trailing bytes.
 	marksKept = 32
-	// stateShare is how many bytes of a snapshot are worth one entry to be read at
-	// the start: a large state is written less often.
+	// stateShare is the number of snapshot bytes that cost as much as replaying one entry at startup. It makes
+	// snapshots of a large state less frequent.
 	stateShare = 256
 )
 
@@ -50,7 +49,7 @@ func newGrowth(limits SnapshotLimits, cut func(index, atLeast uint64)) *growth {
 	return &growth{limits: limits, due: make(chan struct{}, 1), cut: cut}
 }
 
-// add notes an entry that was applied.
+// add records an applied entry.
 func (g *growth) add(index uint64, bytes int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -75,7 +74,7 @@ func (g *growth) checkDue(empty bool) {
 	g.signal()
 }
 
-// signal says that a snapshot is due.
+// signal reports that a snapshot is due.
 func (g *growth) signal() {
 	select {
 	case g.due <- struct{}{}:
@@ -125,14 +124,14 @@ func (g *growth) grown() bool {
 	return g.end.entries > g.last.entries
 }
 
-// now is where a snapshot is taken.
+// now returns the current position, for a snapshot.
 func (g *growth) now() mark {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.end
 }
 
-// taken notes a snapshot that is durable, and cuts.
+// taken records a durable snapshot and calls cut.
 func (g *growth) taken(at mark, size int) {
 	g.mu.Lock()
 	g.last, g.size, g.takenAt = at, size, time.Now()
@@ -148,15 +147,15 @@ func (g *growth) taken(at mark, size int) {
 	g.cut(index, atLeast)
 }
 
-// snapshot is the entry up to which the newest one goes, its bytes, and when it was taken.
+// snapshot returns the index, size and time of the newest snapshot.
 func (g *growth) snapshot() (index uint64, bytes int, at time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.last.index, g.size, g.takenAt
 }
 
-// before is the last entry that lies so many bytes before the end, 0 when that is
-// not known. The caller holds mu.
+// before returns the last marked index that is at least bytes before the end, or 0 if there is none. The caller holds
+// mu.
 func (g *growth) before(bytes int64) uint64 {
 	n := sort.Search(len(g.marks), func(i int) bool { return g.end.bytes-g.marks[i].bytes < bytes })
 	if n == 0 {
@@ -165,21 +164,21 @@ func (g *growth) before(bytes int64) uint64 {
 	return g.marks[n-1].index
 }
 
-// behind is about how many bytes the entries after index have.
+// behind estimates the size of the entries after index.
 func (g *growth) behind(index uint64) int64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if index >= g.end.index || g.end.entries == 0 {
 		return 0
 	}
-	from := mark{index: g.end.index - g.end.entries} // where counting began, at the latest
+	from := mark{index: g.end.index - g.end.entries} // counting began at or before this index
 	if n := sort.Search(len(g.marks), func(i int) bool { return g.marks[i].index > index }); n > 0 {
 		from = g.marks[n-1]
 	}
 	return int64(float64(g.end.bytes-from.bytes) * float64(g.end.index-index) / float64(g.end.index-from.index))
 }
 
-// restored notes that the log goes on behind a snapshot of this size.
+// restored records that the log continues after a restored snapshot.
 func (g *growth) restored(index uint64, size int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Bytes of the log, not numbers of entries, say when a snapshot is due, and how much is kept behind it.
+// The log's size in bytes, not its entry count, decides when a snapshot is due and how many trailing entries are kept.
 func TestBytesOfTheLogMakeASnapshotDue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limits := SnapshotLimits{Bytes: 100_000, Entries: 1 << 20, Trailing: 32_000, TrailingHeld: 1 << 20}
@@ -34,7 +34,7 @@ func TestBytesOfTheLogMakeASnapshotDue(t *testing.T) {
 func TestALogIsKeptAtRestWhereASnapshotCostsMore(t *testing.T) {
 	for _, c := range []struct {
 		name       string
-		entries    uint64 // of 1 KiB
+		entries    uint64 // 1 KiB each
 		empty      bool
 		stateBytes int
 		released   uint64

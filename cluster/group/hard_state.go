@@ -30,7 +30,7 @@ func VotesLost(self string, stable raft.StableStore, entries Entries, snapshots 
 	return errors.Join(failed, stable.SetUint64(keyTerm, term), stable.SetUint64(keyEpoch, peer.LifeOf(term)))
 }
 
-// Alone tells whether a server is the only voter of a group, by what it has of that.
+// Alone reports whether self is the group's only voter, according to its stored log and snapshots.
 func Alone(self string, entries raft.LogStore, snapshots raft.SnapshotStore) (bool, error) {
 	_, servers, err := stored(entries, snapshots)
 	return err == nil && len(servers) > 0 && !slices.ContainsFunc(servers, otherThan(self)), err
@@ -40,7 +40,7 @@ func otherThan(self string) func(raft.Server) bool {
 	return func(s raft.Server) bool { return s.Suffrage == raft.Voter && s.ID != raft.ServerID(self) }
 }
 
-// stored is the term and the configuration that log and snapshots end with; with an error, the term as far as it is known.
+// stored returns the last term and configuration in the log and snapshots. On error, term is the highest found so far.
 func stored(entries raft.LogStore, snapshots raft.SnapshotStore) (term uint64, servers []raft.Server, err error) {
 	taken, err := snapshots.List()
 	if err != nil {

@@ -33,7 +33,7 @@ const (
 	theQueue = queue.ID(9)
 )
 
-// disk is what survives a process: the log's files, votes and terms, snapshots.
+// disk holds the state that survives a restart: the log's files, votes and terms, and snapshots.
 type disk struct {
 	fs        *memfs.FS
 	stable    *raft.InmemStore
@@ -53,25 +53,25 @@ type world struct {
 	epochs    uint64
 	mu        sync.Mutex
 	preferred string
-	yielding  []string        // as all know
-	lives     map[string]Life // of the group, as each node knows it
+	yielding  []string        // nodes that all others know to be ineligible
+	lives     map[string]Life // the group's recovery epoch, as each node knows it
 
 	limits   SnapshotLimits
-	rate     int64 // of snapshots
+	rate     int64 // snapshot transfer rate
 	segments int64
-	cache    int64                              // of the log, in bytes; 0: its default
-	files    int                                // that the log holds open; 0: its default
-	unwiped  atomic.Int64                       // so many wipes fail
-	marks    func()                             // called before votes and steps are looked at
-	replicas []string                           // whom a damaged replica asks
-	forgets  string                             // who has lost its votes with a part of the log
-	wrap     func(id string, e Entries) Entries // nil: a group's log is as it is
+	cache    int64                              // log cache size in bytes; 0 for the default
+	files    int                                // limit on the log's open files; 0 for the default
+	unwiped  atomic.Int64                       // number of wipes that will fail
+	marks    func()                             // called before the stable store is accessed
+	replicas []string                           // the nodes that a corrupt replica contacts
+	forgets  string                             // the node that has lost its votes and a part of its log
+	wrap     func(id string, e Entries) Entries // optional wrapper for a node's log
 
 	logger  *slog.Logger // nil: nothing is logged
 	repairs bool         // corrupt records are repaired
 	older   []string     // nodes that do not serve copies of entries
 
-	sockets   bool // real ones, and the log in memory without a disk below it
+	sockets   bool // use real sockets, and an in-memory log without a disk
 	addresses sync.Map
 }
 
@@ -85,7 +85,7 @@ func (w *world) prefer(id string) {
 	w.preferred = id
 }
 
-// live tells nodes which life the group is in.
+// live sets the group's recovery epoch on the given nodes.
 func (w *world) live(l Life, ps ...*process) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -103,8 +103,7 @@ func (w *world) yield(ids ...string) {
 	w.yielding = ids
 }
 
-// entries is a log in memory, for benchmarks: nothing is adopted, and what Raft
-// releases is gone.
+// entries is an in-memory log for benchmarks. It ingests nothing and deletes released entries.
 type entries struct{ *raft.InmemStore }
 
 func (e entries) Payload(index uint64) ([]byte, bool, error) {
@@ -134,8 +133,8 @@ type shelf struct {
 	mu     sync.Mutex
 	taken  []*shelved // newest first
 	last   int
-	refuse func(opened int) error // nil: every snapshot can be opened
-	broken error                  // of the disk they are written to
+	refuse func(opened int) error // if set, can make Open fail
+	broken error                  // error that writing a snapshot returns
 	opened int
 }
 
@@ -261,13 +260,13 @@ type process struct {
 	host      *Host
 	group     *Group
 	log       *log.Log
-	leads     atomic.Int64 // Leads under way
-	led       atomic.Int64 // Leads begun
-	resigned  atomic.Int64 // while it led
+	leads     atomic.Int64 // calls of Lead in progress
+	led       atomic.Int64 // calls of Lead so far
+	resigned  atomic.Int64 // calls of Resign while it was the leader
 	stayed    atomic.Int64
 	touched   atomic.Int64
 	killed    atomic.Bool
-	ended     atomic.Pointer[error] // how its host did
+	ended     atomic.Pointer[error] // the result of Host.Run
 	stopHosts func()
 	stopRest  func()
 }
@@ -279,7 +278,7 @@ func (t transport) LastIndex(id string) (uint64, time.Time) {
 	return p.LastIndex, p.At
 }
 
-// start starts a node with the group; it is created with the replicas initial.
+// start starts a node that hosts the group. initial lists the replicas with which the group is created.
 func (w *world) start(id string, initial ...string) *process {
 	w.t.Helper()
 	p := &process{w: w, id: id}
@@ -422,7 +421,7 @@ func (p *process) stop() {
 	p.stopRest()
 }
 
-// kill is a power cut that the others' connections tell of.
+// kill simulates a power failure. The other nodes see their connections reset.
 func (p *process) kill() {
 	p.killed.Store(true)
 	host, _, _ := strings.Cut(p.id, "@")
@@ -453,7 +452,7 @@ func await(t testing.TB, what string, limit time.Duration, ok func() bool) time.
 	return time.Since(start)
 }
 
-// leading is the process whose Lead runs.
+// leading returns the process that is running Lead, if any.
 func leading(ps []*process) *process {
 	for _, p := range ps {
 		if p.leads.Load() > 0 {
@@ -483,7 +482,7 @@ type result struct {
 	err     error
 }
 
-// propose waits for one batch.
+// propose proposes a batch and waits for its result.
 func propose(t testing.TB, p *process, batch []byte) result {
 	t.Helper()
 	done := make(chan result, 1)
@@ -509,7 +508,7 @@ func numbered(n uint64) []byte {
 
 var configure = queue.EncodeCommands(queue.Configure{Queue: theQueue, Settings: queue.Settings{VHost: "/", Name: "q"}})
 
-// bodies reads the numbers of the queue's messages in order at one replica.
+// bodies returns the numbers in the bodies of the queue's messages on one replica, in order.
 func bodies(t testing.TB, p *process) (numbers []uint64) {
 	t.Helper()
 	var items []queue.Item
@@ -539,8 +538,8 @@ func hash(p *process) (h uint64) {
 	return h
 }
 
-// awaitEqual waits until all replicas have equal states. Each is looked at once a round: the
-// leader, which has applied all by now, is the one that does not move.
+// awaitEqual waits until all replicas have equal states. Reading each state once per round is enough, because the
+// leader has already applied everything and no longer changes.
 func awaitEqual(t testing.TB, ps []*process) {
 	t.Helper()
 	await(t, "equal states", 15*time.Second, func() bool {

@@ -20,22 +20,21 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 )
 
-// Entries is a group's part of the shared log; what its methods mean stands there.
+// Entries is a group's part of the shared log. See log.Group for the meaning of its methods.
 type Entries interface {
 	raft.LogStore
-	// Payload is the data of an entry, also of one that Raft has released. It is immutable. fromDisk says
-	// that it had to be read from there.
+	// Payload returns the immutable data of an entry, even one that Raft has released. fromDisk reports a cache miss.
 	Payload(index uint64) (payload []byte, fromDisk bool, err error)
 	// Body is Payload with the entry's term; raft.ErrLogNotFound: it was compacted.
 	Body(index uint64) (term uint64, payload []byte, err error)
-	// Has tells whether there is such a Body, without reading it.
+	// Has reports whether Body would find the entry, without reading it.
 	Has(index uint64) bool
 	// Adopt ingests a Body from a snapshot payload. It is durable after SyncAdopted.
 	Adopt(index, term uint64, payload []byte) error
 	SyncAdopted() error
 	// Adopted reports whether the log holds ingested Bodies.
 	Adopted() bool
-	// SetLive says whom to ask which released entries are still needed.
+	// SetLive sets the source that reports which released entries are still needed.
 	SetLive(log.Live)
 	// Hold keeps entries readable for a backup.
 	Hold() *log.Hold
@@ -44,15 +43,15 @@ type Entries interface {
 // Transport carries a group's Raft traffic. Its addresses are ServerIDs.
 type Transport interface {
 	raft.Transport
-	// Attach tells the transport whose it is, right after raft.NewRaft.
+	// Attach connects the transport to its Raft instance. It is called right after raft.NewRaft.
 	Attach(*raft.Raft, raft.LogStore)
 	// SendEarly lets a leader's followers sync entries at the same time as the leader. It does not block.
 	SendEarly(entries []*raft.Log)
-	// Lease is until when nobody else can lead the group, zero when somebody may.
+	// Lease returns the time until which no other node can become leader, or zero if there is no lease.
 	Lease() time.Time
 	// Yield sets whether this node refuses leadership transfers.
 	Yield(bool)
-	// LastIndex is how far a follower's log reached, and when that was asked.
+	// LastIndex returns a follower's last known log index, and when the request that reported it was sent.
 	LastIndex(serverID string) (index uint64, at time.Time)
 	// Carry sets the handler for snapshot payloads, and OnExpel the function that removes a replica from the group.
 	// Both are called before raft.NewRaft.
@@ -66,7 +65,7 @@ type Transport interface {
 	OnStepDown(func(term uint64))
 }
 
-// Config is what a Host needs. Fields without a default are required.
+// Config configures a Host. Fields without a default are required.
 type Config struct {
 	Self      string // ServerID
 	Entries   func(group uint64) (Entries, error)
@@ -83,7 +82,7 @@ type Config struct {
 	// group stays in epoch 0.
 	Life   func(group uint64) Life
 	Queues func(group uint64) []queue.ID
-	// Applied hears which queues an entry touched; it must not block.
+	// Applied is called with the queues that an entry changed. It must not block.
 	Applied func(group uint64, touched []queue.ID)
 	// Replicas lists the nodes that may lead a group. Expel asks one of them to remove this node from the voters.
 	// Without them, a corrupt replica stays closed.
@@ -92,10 +91,10 @@ type Config struct {
 	// Conn connects to another node, whose Host is registered there. Without it, corrupt records are not repaired,
 	// and a corrupt replica cannot be a recovery source.
 	Conn func(serverID string) (*grpc.ClientConn, error)
-	// Wipe makes all void that is kept of a group: its log and its snapshots, but not
-	// its votes and terms.
+	// Wipe deletes a group's log and snapshots, but not its votes and terms.
 	Wipe func(group uint64) error
-	// Forgot tells whether a group's votes may have been lost with a part of the log: without a term it may have had one.
+	// Forgot reports whether a group's votes may have been lost along with a part of the log. If so, a missing term
+	// does not prove that the group is new.
 	Forgot func(group uint64) bool
 	// Preferred names the node that should lead a group; "" when that is not known.
 	Preferred func(group uint64) string
@@ -103,13 +102,13 @@ type Config struct {
 	Yields func(serverID string) bool
 
 	SnapshotLimits   SnapshotLimits
-	HeartbeatTimeout time.Duration // default 1 s; a silent leader is replaced within twice that and an election
+	HeartbeatTimeout time.Duration // default 1 s; replacing a silent leader takes up to twice this, plus an election
 	Logger           *slog.Logger  // default slog.Default()
 
 	Clock leader.TimeSource // nil: the system clock
 }
 
-// Validate reports what is missing.
+// Validate checks that the required fields are set.
 func (c *Config) Validate() error {
 	switch {
 	case c.Self == "":
@@ -122,8 +121,8 @@ func (c *Config) Validate() error {
 	return nil
 }
 
-// keyTerm and errNotFound are hashicorp/raft's: where it keeps its term, and the
-// text by which it knows that a key is missing.
+// keyTerm is the key under which hashicorp/raft stores its term. errNotFound is the error text that it expects for a
+// missing key.
 var keyTerm = []byte("CurrentTerm")
 
 const errNotFound = "not found"
@@ -135,24 +134,24 @@ type Host struct {
 
 	mu         sync.Mutex
 	groups     map[uint64]*Group
-	opening    map[uint64]*Group        // being opened, or closed to be opened again; nil before there is one
-	opened     sync.Cond                // some are not opening any more; on mu
+	opening    map[uint64]*Group        // groups being opened or reopened; the value is nil until the replica exists
+	opened     sync.Cond                // signaled when a group leaves opening; uses mu
 	discarding map[uint64]*discardState // replicas that are being discarded
-	gone       map[uint64]bool          // there is nothing of these groups here
+	gone       map[uint64]bool          // groups that have no data on this node
 	tooNew     map[uint64]error         // replicas whose data requires a newer version
 	awaitsCopy map[uint64]error         // replicas that could not be opened because of errAwaitsCopy
 	salvaged   map[uint64]bool          // corrupt replicas that were reopened as a recovery source, and have not led since
-	ctx        context.Context          // of Run; nil before
+	ctx        context.Context          // Run's context; nil before Run
 	running    sync.WaitGroup
-	moving     sync.Mutex // one transfer of leadership at a time
+	moving     sync.Mutex // serializes leadership transfers
 
 	ineligible bool // for leadership; set by Yield, guarded by mu
 
-	failed  chan error // why Run is to end
+	failed  chan error // the error that stops Run
 	failing atomic.Bool
 	rebuilt atomic.Uint64 // replicas that were reopened to resynchronize
-	answers log.Times     // from a proposal to its answer
-	applied log.Times     // of entries that were committed together, by any replica here
+	answers log.Times     // time from a proposal to its result
+	applied log.Times     // time to apply a batch of committed entries, for all local replicas
 }
 
 // NewHost makes a host without groups.
@@ -241,7 +240,7 @@ func (h *Host) Run(ctx context.Context) error {
 	}
 }
 
-// list is the groups by id. The caller holds mu.
+// list returns the groups sorted by ID. The caller holds mu.
 func (h *Host) list() []*Group {
 	groups := make([]*Group, 0, len(h.groups))
 	for _, g := range h.groups {
@@ -256,7 +255,7 @@ func (h *Host) list() []*Group {
 	return groups
 }
 
-// Groups lists the groups that are open here, by id.
+// Groups returns the groups that are open on this node, sorted by ID.
 func (h *Host) Groups() []*Group {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -271,7 +270,7 @@ func (h *Host) Group(id uint64) (*Group, bool) {
 	return g, ok
 }
 
-// Comes tells whether this node's replica of a group is not open yet, or not again: it is not lost.
+// Comes reports whether this node's replica of a group is merely waiting to be opened or reopened, rather than lost.
 func (h *Host) Comes(id uint64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -324,7 +323,7 @@ func (h *Host) Ensure(id uint64, initial []string) error {
 		err := g.stop()
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		h.endOpening(id) // now it may be wiped
+		h.endOpening(id) // the replica may be wiped from here on
 		return err
 	}
 	h.endOpening(id)
@@ -340,7 +339,7 @@ func (h *Host) Ensure(id uint64, initial []string) error {
 		h.mu.Unlock()
 		return errors.Join(h.ctx.Err(), g.stop())
 	}
-	if err := h.tooNew[id]; err != nil { // it has come that far already
+	if err := h.tooNew[id]; err != nil { // it reached data of a newer version while it was opening
 		h.mu.Unlock()
 		return errors.Join(err, g.stop())
 	}
@@ -353,20 +352,19 @@ func (h *Host) Ensure(id uint64, initial []string) error {
 	return nil
 }
 
-// endOpening says that a group is open, or will not be now. The caller holds mu.
+// endOpening marks the end of an attempt to open a group, successful or not. The caller holds mu.
 func (h *Host) endOpening(id uint64) {
 	delete(h.opening, id)
 	h.opened.Broadcast()
 }
 
-// isOpening tells whether somebody opens a group. The caller holds mu.
+// isOpening reports whether the group is being opened. The caller holds mu.
 func (h *Host) isOpening(id uint64) bool {
 	_, opening := h.opening[id]
 	return opening
 }
 
-// close stops a replica whose log or snapshot needs a newer build: what is kept of it stays as
-// it is, for that.
+// close stops a replica whose log or snapshot needs a newer version. Its data is left unchanged for that version.
 func (h *Host) close(id uint64, cause error) {
 	h.mu.Lock()
 	h.tooNew[id] = cause
@@ -392,12 +390,12 @@ func (h *Host) startGroup(g *Group) {
 func (h *Host) Retire(id uint64) error {
 	h.mu.Lock()
 	g := h.groups[id]
-	if g == nil || (h.ctx != nil && h.ctx.Err() != nil) { // Run stops all that are left when it ends
+	if g == nil || (h.ctx != nil && h.ctx.Err() != nil) { // Run stops all remaining groups when it returns
 		h.mu.Unlock()
 		return nil
 	}
 	delete(h.groups, id)
-	if g.retire == nil { // the host does not run yet, nor does the group
+	if g.retire == nil { // neither the host nor the group is running yet
 		h.mu.Unlock()
 		return g.stop()
 	}
@@ -480,7 +478,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 		if leader, ok := o.Data.(raft.LeaderObservation); ok && leader.LeaderID != "" {
 			g.elections.recordLeader(o.Raft.CurrentTerm(), time.Now())
 		}
-		return false // nobody waits for it
+		return false // the observer has no channel to send to
 	}))
 	g.entries.SetLive(g.fsm)
 	return g, nil
@@ -491,7 +489,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 // could start once such corruption has occurred on a majority of nodes.
 func (h *Host) clearUnusedGroup(id uint64, entries Entries, stable raft.StableStore) error {
 	if _, err := entries.LastIndex(); !errors.Is(err, log.ErrCorrupt) || (h.cfg.Forgot != nil && h.cfg.Forgot(id)) {
-		return nil // whoever needs it finds what else is wrong
+		return nil // any other error surfaces when the log is used
 	}
 	if term, err := storedNumber(stable, keyTerm); err != nil || term > 0 {
 		return err

@@ -14,8 +14,8 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// A replica that meets a level that its build does not know stops as it is: it applies nothing
-// from there on, says why, and keeps all of its log for a build that does.
+// A replica stops when it reaches a level that its version does not support. It applies nothing further, reports the
+// reason, and keeps its whole log for a newer version.
 func TestReplicaOfAnOlderBuildStopsAndKeepsAll(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -31,7 +31,7 @@ func TestReplicaOfAnOlderBuildStopsAndKeepsAll(t *testing.T) {
 		awaitEqual(t, ps)
 		before, last := hash(l), l.group.raft.LastIndex()
 
-		// As a newer build that led the group would have it.
+		// Append the entry that a leader of a newer version would append.
 		future := l.group.raft.ApplyLog(raft.Log{Data: queue.EncodeCommands(queue.Level{Level: level.Known + 1})}, time.Second)
 		if err := future.Error(); err != nil {
 			t.Fatal(err)
@@ -46,11 +46,11 @@ func TestReplicaOfAnOlderBuildStopsAndKeepsAll(t *testing.T) {
 			_, ok := p.host.Group(theGroup)
 			return ok
 		}
-		// A third one alone may never hear that the entry is committed.
+		// Once two replicas have stopped, the third may never learn that the entry is committed.
 		await(t, "two replicas are closed", time.Minute, func() bool {
 			return !open(l) && slices.ContainsFunc(without(ps, l), func(p *process) bool { return !open(p) })
 		})
-		time.Sleep(10 * time.Second) // and they stay so
+		time.Sleep(10 * time.Second) // they must stay closed
 		for _, p := range ps {
 			if len(p.host.Damaged()) > 0 || hash(p) != before {
 				t.Errorf("%s: damaged %v, state %x, was %x", p.id, p.host.Damaged(), hash(p), before)
@@ -77,7 +77,7 @@ func TestReplicaOfAnOlderBuildStopsAndKeepsAll(t *testing.T) {
 	})
 }
 
-// A snapshot of a newer build is no damage: the replica is not made anew.
+// A snapshot from a newer version does not count as corruption, so the replica is not rebuilt.
 func TestSnapshotOfANewerBuildIsNoDamage(t *testing.T) {
 	damaged, unknown := make(chan error, 1), make(chan error, 1)
 	f := newFSM(theGroup, entries{raft.NewInmemStore()}, newGrowth(SnapshotLimits{}.withDefaults(), func(uint64, uint64) {}), new(log.Times),

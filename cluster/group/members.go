@@ -20,9 +20,9 @@ const (
 	rebalanceInterval = 3 * time.Second
 	// movingPause is how soon it checks again while another group's leadership is being transferred.
 	movingPause = 100 * time.Millisecond
-	// settleTime is how long a leader stays at the least.
+	// settleTime is the minimum time that a node stays leader before rebalancing.
 	settleTime = 5 * time.Second
-	// freshTime is how recently a follower must have answered to count as well.
+	// freshTime is how recently a follower must have responded to count as healthy.
 	freshTime = time.Second
 	// caughtUp is how many entries behind still counts as caught up.
 	caughtUp = 64
@@ -94,7 +94,7 @@ func (g *Group) transferCandidates(preferred string) []string {
 	return slices.DeleteFunc(g.Status().Replicas, func(id string) bool { return !g.follows(id) })
 }
 
-// follows tells whether a follower answers and is caught up.
+// follows reports whether a follower is responsive and caught up.
 func (g *Group) follows(id string) bool {
 	index, at := g.transport.LastIndex(id)
 	return time.Since(at) < freshTime && index+caughtUp >= g.raft.LastIndex()
@@ -105,17 +105,16 @@ func (g *Group) isVoter(id string) bool {
 	return slices.Contains(s.Replicas, id)
 }
 
-// ErrMoving says that a change of replicas is not finished: ask again.
+// ErrMoving means that a membership change is not finished, and that Move must be called again.
 var ErrMoving = errors.New("replicas are being moved")
 
-// learners remembers since when a leader has seen each non-voter. It belongs to who
-// calls Move.
+// learners records when the leader first saw each non-voter. Only the caller of Move uses it.
 type learners struct {
 	term  uint64
 	since map[string]time.Time
 }
 
-// seen notes the non-voters of a term and forgets those that are none any more.
+// seen records the current non-voters of a term and forgets former ones.
 func (l *learners) seen(term uint64, now []string) {
 	if l.term != term || l.since == nil {
 		l.term, l.since = term, make(map[string]time.Time)
@@ -128,18 +127,19 @@ func (l *learners) seen(term uint64, now []string) {
 	}
 }
 
-// learned tells whether a non-voter has caught up, by what it answered as one: what it
-// said as a voter whose log is lost since does not count.
+// learned reports whether a non-voter has caught up. Only its responses as a non-voter count, because it may have lost
+// its log since it responded as a voter.
 func (g *Group) learned(id string) bool {
 	since, known := g.learners.since[id]
 	_, at := g.transport.LastIndex(id)
 	return known && at.After(since) && g.follows(id)
 }
 
-// Move brings the group, which is led here, one step nearer to the replicas target:
-// those that are gone for good are removed, what is missing is added without a vote and
-// gets one once it has caught up, then what is not in target is removed, if most of the rest answer.
-// It returns ErrMoving while there is more to do. Nobody else may call it at the same time.
+// Move takes one step toward making target the group's replicas. It acts only on the leader, and returns ErrMoving
+// while steps remain. It must not be called concurrently.
+//
+// First it removes the members in gone. Then it adds missing members as non-voters, and promotes them when they have
+// caught up. Finally it removes the members that are not in target, provided that a majority of the rest is responsive.
 func (g *Group) Move(ctx context.Context, target, gone []string) error {
 	if len(target) == 0 || g.raft.State() != raft.Leader {
 		return nil
@@ -148,7 +148,7 @@ func (g *Group) Move(ctx context.Context, target, gone []string) error {
 	g.learners.seen(s.Term, s.Learners)
 	for _, id := range slices.Concat(s.Learners, s.Replicas) {
 		if slices.Contains(gone, id) && id != g.host.cfg.Self {
-			return g.remove(id) // it has no vote to lose
+			return g.remove(id) // safe, because it will never vote again
 		}
 	}
 	waits := false
@@ -168,7 +168,7 @@ func (g *Group) Move(ctx context.Context, target, gone []string) error {
 	if waits {
 		return ErrMoving
 	}
-	silent := slices.DeleteFunc(slices.Clone(s.Replicas), g.responsive) // go first: the rest may need the others' votes until then
+	silent := slices.DeleteFunc(slices.Clone(s.Replicas), g.responsive) // remove these first, while the responsive voters still provide a majority
 	for _, id := range slices.Concat(s.Learners, silent, s.Replicas) {
 		switch {
 		case slices.Contains(target, id):
@@ -229,12 +229,12 @@ func (g *Group) change(what, id string, how func(raft.ServerID) raft.Future) err
 	return ErrMoving
 }
 
-// Members are the group's voters, who are led here, and term and index of its log by
-// which that is committed.
+// Members returns the group's voters, and a term and index at which that configuration is committed. This node must be
+// the leader.
 func (g *Group) Members() (voters []string, term, index uint64, err error) {
 	s := g.Status()
 	index = g.raft.LastIndex()
-	// What was in the log before the barrier is committed after it.
+	// The barrier ensures that all earlier entries are committed.
 	if err := g.callRaft(func() raft.Future { return g.raft.Barrier(barrierTimeout) }); err != nil {
 		return nil, 0, 0, fmt.Errorf("group %d: %w", g.id, err)
 	}

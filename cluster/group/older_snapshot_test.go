@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// A follower whose disk is full keeps what it has acknowledged, however long that lasts.
+// A follower keeps its acknowledged entries, however long its disk stays full.
 func TestFollowerWithoutSpaceKeepsItsLog(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := often(newWorld(t))
@@ -28,13 +28,12 @@ func TestFollowerWithoutSpaceKeepsItsLog(t *testing.T) {
 		}
 		w.disks[full.id].adopted.fill(false)
 		mustPropose(t, l, padded(102))
-		time.Sleep(15 * time.Second) // Raft's longest pause
+		time.Sleep(15 * time.Second) // longer than Raft's maximum backoff
 		awaitEqual(t, ps)
 	})
 }
 
-// A leader that was cut off has a log which reaches beyond the snapshot that it is sent, with
-// entries that were never committed.
+// A partitioned leader has uncommitted entries that extend beyond the snapshot that it later receives.
 func TestDeposedLeaderWithALongTailFollows(t *testing.T) {
 	anew := 0
 	for range 4 {
@@ -49,8 +48,8 @@ func TestDeposedLeaderWithALongTailFollows(t *testing.T) {
 	}
 }
 
-// deposed lets such a leader return. It tells whether another replica took its place, as where the snapshot comes
-// before entries that end the tail.
+// deposed lets a partitioned leader with a long uncommitted tail return. It reports whether the replica was reopened,
+// which happens if the snapshot arrives before any entry truncates the tail.
 func deposed(t *testing.T) (anew bool) {
 	t.Helper()
 	w := often(newWorld(t))
@@ -76,7 +75,7 @@ func deposed(t *testing.T) (anew bool) {
 		t.Fatalf("the old leader's log ends with %d, the new one's begins with %d", tail, first)
 	}
 	w.network.HealAll()
-	await(t, "the end of the tail", time.Minute, func() bool { // with another replica, unless entries come before the snapshot
+	await(t, "the end of the tail", time.Minute, func() bool { // the replica is reopened unless entries arrive before the snapshot
 		g := old.reopened()
 		return g != nil && g.raft.LastIndex() < tail
 	})

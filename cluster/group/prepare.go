@@ -13,8 +13,8 @@ import (
 // errCorruptReplica means that some or all of a replica's stored data is unusable.
 var errCorruptReplica = errors.New("corrupt replica")
 
-// prepare makes sure that log and snapshots are such that Raft can start with
-// them: it panics otherwise, or waits for entries that can never be stored.
+// prepare makes the log and the snapshots consistent before Raft starts. Otherwise Raft would panic, or wait for
+// entries that can never be stored.
 func (g *Group) prepare(snapshots raft.SnapshotStore, initial []string) error {
 	settledBy, err := storedNumber(g.stable, keySettledBy)
 	if err != nil {
@@ -55,7 +55,7 @@ func (g *Group) prepare(snapshots raft.SnapshotStore, initial []string) error {
 	case first > newest.Index+1:
 		return fmt.Errorf("%w: entries are missing: the log starts at entry %d but the snapshot ends at entry %d", errCorruptReplica, first, newest.Index)
 	case last < newest.Index:
-		// The process ended between a leader's snapshot and the end of the log that it replaces.
+		// The process stopped after it installed a leader's snapshot, but before it deleted the replaced log.
 		return g.entries.DeleteRange(first, last)
 	case first > newest.Index:
 		return nil
@@ -64,7 +64,7 @@ func (g *Group) prepare(snapshots raft.SnapshotStore, initial []string) error {
 	if err := g.entries.GetLog(newest.Index, &entry); err != nil {
 		return wrapCorruption(err)
 	}
-	if entry.Term != newest.Term { // likewise, and the log was not the leader's
+	if entry.Term != newest.Term { // the same, with a log that conflicts with the leader's
 		return g.entries.DeleteRange(first, last)
 	}
 	return nil

@@ -20,13 +20,13 @@ type raftLog struct {
 	Entries
 	group *Group
 	times entryTimes
-	raft  atomic.Pointer[raft.Raft] // nil while it starts
+	raft  atomic.Pointer[raft.Raft] // nil while Raft starts
 	lost  atomic.Pointer[error]     // why the replica was cut off
-	cut   sync.Once                 // nobody goes on before that is done: what is read from then on must not be sent
+	cut   sync.Once                 // blocks all readers until the replica is cut off, so that no substitute no-op is sent
 }
 
-// readPause is how long Raft waits for a corrupt entry: while it hands over the leadership, it asks
-// again at once, until the election timeout.
+// readPause delays a failed read. During a leadership transfer, Raft would otherwise retry in a busy loop until the
+// election timeout.
 const readPause = 10 * time.Millisecond
 
 // GetLog reads an entry that Raft has not released.
@@ -43,7 +43,7 @@ func (l *raftLog) GetLog(index uint64, entry *raft.Log) error {
 	}
 	if r := l.raft.Load(); r != nil && index <= r.AppliedIndex() {
 		time.Sleep(readPause)
-		return err // for a follower, or to compare: Raft can do without
+		return err // the read was for replication or a log comparison, so Raft tolerates the error
 	}
 	err = fmt.Errorf("read committed entry %d: %w", index, err)
 	l.cut.Do(func() {
@@ -87,7 +87,7 @@ func (l *raftLog) readRepaired(index uint64, entry *raft.Log, err error) error {
 func (l *raftLog) retryRead(index uint64, entry *raft.Log, err error) error {
 	r := l.raft.Load()
 	if r == nil {
-		return err // while it starts: see Group.start
+		return err // Raft is starting; see Group.start
 	}
 	g, began := l.group, time.Now()
 	for log.NoDescriptor(err) {
@@ -95,12 +95,12 @@ func (l *raftLog) retryRead(index uint64, entry *raft.Log, err error) error {
 		leads := r.State() == raft.Leader && time.Since(began) > 2*g.host.cfg.HeartbeatTimeout
 		switch {
 		case index <= r.AppliedIndex():
-			return err // as above
+			return err // Raft tolerates the error, as in GetLog
 		case leads || r.State() == raft.Shutdown || g.isCutOff.Load():
 			g.isCutOff.Store(true)
-			g.closeTransport() // nothing may come of what is read here
+			g.closeTransport() // the substitute no-op must not reach another node
 			g.fsm.stop(err)
-			if leads { // the others hear it, and would wait with it
+			if leads { // followers get its heartbeats, so they would not elect another leader
 				go g.host.reopen(g, "no file descriptor is available to read the log")
 			}
 			*entry = raft.Log{Index: index, Type: raft.LogNoop}
@@ -114,13 +114,13 @@ func (l *raftLog) retryRead(index uint64, entry *raft.Log, err error) error {
 	return nil
 }
 
-// DeleteRange releases the beginning of the log, or cuts off its end. Raft asks for both at once
-// when it has installed a snapshot that the log reached beyond, but goes on to count on the end. So
-// nothing is deleted then, and the replica is reopened: prepare keeps what goes with the snapshot.
+// DeleteRange releases the beginning of the log or truncates its end. After installing a snapshot that the log extends
+// beyond, Raft deletes both at once, yet continues to rely on the end. In that case nothing is deleted and the replica
+// is reopened. prepare then keeps the entries that are consistent with the snapshot.
 func (l *raftLog) DeleteRange(first, last uint64) error {
 	if r := l.raft.Load(); r != nil && first <= r.AppliedIndex() && r.AppliedIndex() < last {
 		l.group.closeTransport()
-		go l.group.host.reopen(l.group, "a snapshot replaced the end of the log") // Raft, which waits for this, is stopped by it
+		go l.group.host.reopen(l.group, "a snapshot replaced the end of the log") // asynchronous: reopen stops Raft, which is waiting for this call
 		return nil
 	}
 	return l.Entries.DeleteRange(first, last)
@@ -139,10 +139,10 @@ func (g *Group) closeTransport() {
 	}
 }
 
-// cutOff ends all that this replica could say to others, or do for clients.
+// cutOff stops the replica from communicating with its peers and from serving clients.
 func (g *Group) cutOff(cause error) {
 	g.isCutOff.Store(true)
 	g.closeTransport()
 	g.fsm.stop(fmt.Errorf("%w: %w", errCorruptReplica, cause))
-	go g.host.reportCorrupt(g, cause) // Raft, which waits for this, is stopped by it
+	go g.host.reportCorrupt(g, cause) // asynchronous: it stops Raft, which is waiting for this call
 }

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Several groups that begin to be led at once come to move at once: each waits
-// until another has moved, and not for its next look.
+// Groups that elect leaders together also become due for rebalancing together. Each waits only for the previous
+// transfer to finish, not for its own next periodic check.
 func TestLeadershipDriftsOnceAnotherGroupHasMoved(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -24,7 +24,7 @@ func TestLeadershipDriftsOnceAnotherGroupHasMoved(t *testing.T) {
 	})
 }
 
-// Who asks for it does not wait until a leader has settled.
+// An explicit request to rebalance does not wait for settleTime.
 func TestLeadershipGoesToThePreferredNodeAtOnceWhenAsked(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)

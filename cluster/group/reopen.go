@@ -1,16 +1,16 @@
 package group
 
-// reopen closes a replica and opens it again with what is on its disk.
+// reopen closes a replica and opens it again from disk.
 func (h *Host) reopen(g *Group, why string) {
 	h.mu.Lock()
-	for h.opening[g.id] == g { // it came before it was among the groups
+	for h.opening[g.id] == g { // the request came while the replica was still opening
 		h.opened.Wait()
 	}
 	if h.groups[g.id] != g || (h.ctx != nil && h.ctx.Err() != nil) {
 		h.mu.Unlock()
-		return // somebody else closes it
+		return // it is already being closed
 	}
-	h.opening[g.id] = g // nobody else opens it before it is closed
+	h.opening[g.id] = g // prevents another open until it is closed
 	h.mu.Unlock()
 	g.logger.Warn("reopening replica", "reason", why)
 	err := h.Retire(g.id)

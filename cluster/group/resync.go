@@ -24,8 +24,8 @@ import (
 // It is then opened without a configuration, and the leader adds and resynchronizes it like any new server. A
 // replica that is no longer placed on this node is discarded in the same way.
 const (
-	stepMarked  = 1 // it must not be opened
-	stepRemoved = 2 // it is no voter, and its data is to be wiped
+	stepMarked  = 1 // the replica must not be opened
+	stepRemoved = 2 // the replica is no longer a voter, and its data must be wiped
 	stepWiped   = 3 // its data is deleted, and it starts empty
 )
 
@@ -40,16 +40,16 @@ var (
 )
 
 const (
-	removalTimeout = 15 * time.Second // of one request: a change of configuration
+	removalTimeout = 15 * time.Second // timeout of one request for a configuration change
 	stepPause      = 200 * time.Millisecond
 	stepPauseMax   = 5 * time.Second
 )
 
 // discardState tracks a replica that is being discarded.
 type discardState struct {
-	cause  error // nil: it is not wanted any more
+	cause  error // nil if the replica is simply no longer wanted
 	reopen bool
-	closed bool // the replica is, or there was none: only then its steps begin
+	closed bool // the replica is closed or was never open; the discard steps wait for this
 	runs   bool
 }
 
@@ -65,7 +65,7 @@ func (h *Host) Corrupt(id uint64, cause error) {
 	h.mu.Lock()
 	g := cmp.Or(h.groups[id], h.opening[id])
 	h.mu.Unlock()
-	if g != nil { // else whoever opens one finds it
+	if g != nil { // otherwise the next open finds the corruption
 		go h.reportCorrupt(g, cause)
 	}
 }
@@ -114,7 +114,7 @@ func (h *Host) Discard(id uint64) error {
 	case gone:
 		return nil
 	case opening:
-		return errOpening // and may be wanted by then
+		return errOpening // the replica may be wanted again by the time it is open
 	}
 	if !open {
 		empty, err := h.empty(id)
@@ -131,7 +131,7 @@ func (h *Host) Discard(id uint64) error {
 	return h.beginDiscard(id, nil, &discardState{})
 }
 
-// empty tells whether nothing of a group is here that could vote or be served.
+// empty reports whether this node has no data of the group with which it could vote or serve.
 func (h *Host) empty(id uint64) (bool, error) {
 	stable, err := h.cfg.Stable(id)
 	if err != nil {
@@ -146,7 +146,7 @@ func (h *Host) empty(id uint64) (bool, error) {
 		return false, nil
 	}
 	last, err := entries.LastIndex()
-	if err != nil || last > 0 || entries.Adopted() { // a replica that was still being filled has bodies alone
+	if err != nil || last > 0 || entries.Adopted() { // a replica in the middle of a snapshot transfer has only ingested bodies
 		return false, nil
 	}
 	snapshots, err := h.cfg.Snapshots(id)
@@ -192,7 +192,7 @@ func (h *Host) beginDiscard(id uint64, only *Group, l *discardState) error {
 		delete(h.discarding, id)
 		h.mu.Unlock()
 	}
-	err = errors.Join(err, h.Retire(id)) // it is not served, marked or not
+	err = errors.Join(err, h.Retire(id)) // stop serving it, even if marking failed
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	l.closed = true
@@ -208,7 +208,7 @@ func (h *Host) isOnlyReplica(id uint64) bool {
 	return slices.Equal(h.cfg.Replicas(id), []string{h.cfg.Self})
 }
 
-// mark notes that the replica must not be opened as it is.
+// mark durably records that the replica must not be opened with its current data.
 func (h *Host) mark(id uint64) error {
 	stable, err := h.cfg.Stable(id)
 	if err != nil {
@@ -231,7 +231,7 @@ func (h *Host) runDiscard(id uint64, l *discardState) {
 	h.running.Go(func() {
 		err := h.retryStep(ctx, id, "cannot discard replica yet; keeping it closed and retrying", func() error { return h.discardSteps(ctx, id) })
 		if err != nil {
-			return // the next start goes on
+			return // the next start resumes the discard
 		}
 		h.mu.Lock()
 		reopen := l.reopen

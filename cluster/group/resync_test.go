@@ -15,13 +15,13 @@ import (
 
 var errFlipped = errors.New("a bit is flipped")
 
-// reopened is the group that is open now, after a rebuild.
+// reopened returns the replica that is open now, which changes after a rebuild.
 func (p *process) reopened() *Group {
 	g, _ := p.host.Group(theGroup)
 	return g
 }
 
-// reconcile lets the leader make the members what they should be, until they are.
+// reconcile calls Move on the leader until the members equal target.
 func reconcile(t *testing.T, ps []*process, target ...string) {
 	t.Helper()
 	await(t, "the members", 2*time.Minute, func() bool {
@@ -35,7 +35,7 @@ func reconcile(t *testing.T, ps []*process, target ...string) {
 	})
 }
 
-// A replica is given up for damage that nobody has met only if the others can go on, and fill it.
+// A replica is discarded for corruption that no read has hit only if the others can keep serving and resynchronize it.
 func TestAReplicaIsSparedWhileTheOthersAreWell(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -63,7 +63,7 @@ func TestAReplicaIsSparedWhileTheOthersAreWell(t *testing.T) {
 	})
 }
 
-// The only replica is never given up for that.
+// A group's only replica is never discarded for corruption that no read has hit.
 func TestTheOnlyReplicaIsNotSpared(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newWorld(t).start("a@1", "a@1")
@@ -74,8 +74,7 @@ func TestTheOnlyReplicaIsNotSpared(t *testing.T) {
 	})
 }
 
-// A replica whose log is damaged is closed, taken out of its group, and comes back
-// with everything; the group goes on meanwhile.
+// A replica with a corrupt log is closed, removed from its group and resynchronized. The group keeps serving meanwhile.
 func TestDamagedReplicaIsRebuilt(t *testing.T) {
 	for _, who := range []string{"follower", "leader"} {
 		t.Run(who, func(t *testing.T) {
@@ -112,7 +111,7 @@ func TestDamagedReplicaIsRebuilt(t *testing.T) {
 				if got := bodies(t, broken); !slices.Equal(got, want) || len(got) != 151-81 {
 					t.Errorf("%d messages, want %d", len(got), len(want))
 				}
-				// It is as good as any: it comes back after a restart, and leads.
+				// The rebuilt replica is fully functional: it survives a restart and can become leader.
 				broken.kill()
 				broken = w.start(broken.id, three...)
 				ps = append(rest, broken)
@@ -125,7 +124,7 @@ func TestDamagedReplicaIsRebuilt(t *testing.T) {
 	}
 }
 
-// A disk that is full when the damaged data is to be made void has room again some time.
+// If the disk is too full to wipe the corrupt data, the rebuild resumes once there is space.
 func TestRebuildGoesOnWhenThereIsRoom(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -145,7 +144,7 @@ func TestRebuildGoesOnWhenThereIsRoom(t *testing.T) {
 	})
 }
 
-// A replica that has lost its votes is filled again by the others. One that nobody else votes with goes on as it is.
+// A replica that has lost its votes is resynchronized from the others. A sole voter continues with its data.
 func TestVotesThatAreLost(t *testing.T) {
 	for name, replicas := range map[string][]string{"three": three, "alone": three[:1]} {
 		t.Run(name, func(t *testing.T) {
@@ -198,12 +197,13 @@ func TestVotesThatAreLost(t *testing.T) {
 	}
 }
 
-// unreadable is a log of which nothing can be read.
+// unreadable is a log that cannot be read.
 type unreadable struct{ Entries }
 
 func (unreadable) FirstIndex() (uint64, error) { return 0, log.ErrCorrupt }
 
-// Else the others could not fill a replica that was an heir: the group would seem to wait for it.
+// A former recovery source must keep its recovery epoch when it loses its data. Otherwise the group would appear to be
+// waiting for it, and the others could not resynchronize it.
 func TestAReplicaThatHasLostAllKnowsItsLife(t *testing.T) {
 	snapshots, stable := raft.NewInmemSnapshotStore(), raft.NewInmemStore()
 	if _, err := snapshots.Create(raft.SnapshotVersionMax, 9, peer.FirstTerm(2)+3, raft.Configuration{}, 1, nil); err != nil {
@@ -219,8 +219,8 @@ func TestAReplicaThatHasLostAllKnowsItsLife(t *testing.T) {
 	}
 }
 
-// While nobody can take it out of the group, a damaged replica gives no vote: it has
-// forgotten what it acknowledged, here what the third has never had.
+// A corrupt replica does not vote, even while there is no leader to remove it. It has lost entries that it
+// acknowledged, which in this test the third replica never received.
 func TestDamagedReplicaDoesNotVote(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -242,7 +242,7 @@ func TestDamagedReplicaDoesNotVote(t *testing.T) {
 		if behind.leads.Load() > 0 || broken.reopened() != nil {
 			t.Fatalf("a group goes on without its messages: led %d, open %v", behind.leads.Load(), broken.reopened() != nil)
 		}
-		// Nor after a restart.
+		// It does not vote after a restart either.
 		broken.kill()
 		broken = w.start(broken.id, three...)
 		time.Sleep(time.Minute)
@@ -264,7 +264,7 @@ func TestDamagedReplicaDoesNotVote(t *testing.T) {
 	})
 }
 
-// A process that ends between the steps goes on with them.
+// A rebuild resumes after a crash between any two of its steps.
 func TestRebuildGoesOnAfterACrash(t *testing.T) {
 	for _, step := range []uint64{stepMarked, stepRemoved, stepWiped} {
 		bubble(t, func(t *testing.T) {
@@ -334,7 +334,8 @@ func TestDiscardedReplicaLeavesNothing(t *testing.T) {
 	})
 }
 
-// A replica that is still being filled has no log and no snapshot, but messages: who gives it up has to wipe it.
+// A replica in the middle of a snapshot transfer has message bodies but no log or snapshot. Discarding it must wipe
+// them.
 func TestReplicaThatIsBeingFilledIsNotEmpty(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -356,7 +357,7 @@ func TestReplicaThatIsBeingFilledIsNotEmpty(t *testing.T) {
 	})
 }
 
-// What is kept of a group may not fit together: that is found before Raft starts.
+// A log and snapshots that are inconsistent with each other are detected before Raft starts.
 func TestUnusableDataIsRebuilt(t *testing.T) {
 	ways := map[string]func(d *disk){
 		"no snapshot":     func(d *disk) { d.snapshots.clear() },

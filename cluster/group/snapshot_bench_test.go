@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// BenchmarkSnapshot is how long the state machine stands still for a snapshot, with
-// ten million messages in batches of 64 that lie in one queue or in 20,000.
+// BenchmarkSnapshot measures how long a snapshot blocks the state machine. The state has ten million messages, in
+// batches of 64, in either one queue or 20,000.
 func BenchmarkSnapshot(b *testing.B) {
 	const messages, batch = 10_000_000, 64
 	for _, queues := range []int{1, 20_000} {

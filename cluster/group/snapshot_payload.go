@@ -24,8 +24,8 @@ type snapshotPayload struct {
 	group *Group
 
 	mu       sync.Mutex
-	number   int    // of the transfer that is being received
-	term     uint64 // of the leader that sends
+	number   int    // identifies the incoming transfer
+	term     uint64 // term of the sending leader
 	received uint64 // transfers in that term have stored all bodies up to this index
 }
 
@@ -173,7 +173,7 @@ func (g *Group) awaitSettlement(settledBy uint64) error {
 	return nil
 }
 
-// storedNumber reads a number, 0 when there is none.
+// storedNumber reads an integer from the stable store. A missing key reads as 0.
 func storedNumber(stable raft.StableStore, key []byte) (uint64, error) {
 	n, err := stable.GetUint64(key)
 	if err != nil && err.Error() != errNotFound {
@@ -182,14 +182,14 @@ func storedNumber(stable raft.StableStore, key []byte) (uint64, error) {
 	return n, nil
 }
 
-// position is the entry that was applied last.
+// position returns the last applied index.
 func (f *fsm) position() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.last
 }
 
-// settledBy is the entry up to which all is settled that has no body here.
+// settledBy returns the index by which every message that has no body on this node is settled.
 func (f *fsm) settledBy() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -204,7 +204,7 @@ func (f *fsm) needs(index uint64) bool {
 	return !awaited && f.live(index)
 }
 
-// liveIn lists the entries with messages in the next part of a window.
+// liveIn returns the live entries in the next chunk of a window.
 func (f *fsm) liveIn(w *window) (batch []liveEntry) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -214,8 +214,7 @@ func (f *fsm) liveIn(w *window) (batch []liveEntry) {
 	return batch
 }
 
-// window goes through entries in parts, each of which has so many messages that
-// looking at it takes a moment and little memory.
+// window iterates over entries in chunks. It adapts the chunk size so that each chunk takes little time and memory.
 type window struct {
 	next, last uint64
 	width      uint64
@@ -223,12 +222,12 @@ type window struct {
 
 const (
 	leastWindow  = 64
-	windowWeight = 32 << 10 // messages and entries in a part, about
+	windowWeight = 32 << 10 // approximate number of messages plus entries per chunk
 )
 
 func (w *window) more() bool { return w.next <= w.last && w.next > 0 }
 
-// visit calls live for the entries with messages in the next part.
+// visit calls live for each live entry in the next chunk.
 func (w *window) visit(s *queue.State, live func(index uint64, ordinals []uint32)) {
 	w.width = max(w.width, leastWindow)
 	end := w.last

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A transfer goes on where the same leader's ended; another leader may have to send what that one
-// knew to be settled.
+// A transfer resumes only from the same leader. Another leader may have to send bodies that the first knew to be
+// settled.
 func TestAnotherLeaderSendsAllBodies(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newWorld(t).start("a@1", "a@1")
@@ -25,7 +25,7 @@ func TestAnotherLeaderSendsAllBodies(t *testing.T) {
 			t.Fatal(err)
 		}
 		other := c.Receive(4)
-		if err := again.(*payloadSink).sync(); err != nil { // it was under way
+		if err := again.(*payloadSink).sync(); err != nil { // a write of the old transfer that was still in flight
 			t.Fatal(err)
 		}
 		if have := other.Have(); have != p.group.fsm.position() {
@@ -34,8 +34,8 @@ func TestAnotherLeaderSendsAllBodies(t *testing.T) {
 	})
 }
 
-// After a power cut the one replica that is up to date can commit with a follower alone that needs
-// a snapshot: it sends that before it has applied its own log.
+// After a power failure, the only up-to-date replica can commit only with a follower that needs a snapshot. It must
+// send the snapshot before it has applied its own log.
 func TestRestartedLeaderSendsASnapshotBeforeItCanCommit(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := often(newWorld(t))
@@ -58,7 +58,7 @@ func TestRestartedLeaderSendsASnapshotBeforeItCanCommit(t *testing.T) {
 			shelf := w.disks[p.id].snapshots
 			taken := slices.Clone(shelf.taken)
 			p.kill()
-			shelf.taken = taken // none as the process ended
+			shelf.taken = taken // drop the snapshot taken at shutdown
 		}
 		ps = []*process{w.start(l.id, three...), w.start(away.id, three...)}
 		l = awaitLeading(t, ps)

@@ -10,16 +10,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// SnapshotLimits say how often snapshots are taken, and how much of the log is kept
-// behind them for followers that lag. Zero values are the defaults.
+// SnapshotLimits control how often snapshots are taken, and how much of the log is kept for lagging followers. Zero
+// fields select the defaults.
 type SnapshotLimits struct {
-	Bytes    int64  // of log between two; default 32 MiB
-	Entries  uint64 // of log between two, which a start reads; default 16,384
+	Bytes    int64  // log bytes between snapshots; default 32 MiB
+	Entries  uint64 // entries between snapshots, which a restart replays; default 16,384
 	Trailing int64  // bytes of log that Raft keeps; default 16 MiB
-	// TrailingEmpty is how many of them a group at rest without messages keeps at most; default 256 KiB.
+	// TrailingEmpty limits the log bytes that an idle group without messages keeps. The default is 256 KiB.
 	TrailingEmpty int64
-	// TrailingHeld bounds what is kept while a snapshot is on its way to a follower,
-	// which needs what follows it; default 1 GiB.
+	// TrailingHeld limits the log bytes that are kept for a follower that is receiving a snapshot and will need the
+	// entries after it. The default is 1 GiB.
 	TrailingHeld int64
 }
 
@@ -43,16 +43,15 @@ func (l SnapshotLimits) withDefaults() SnapshotLimits {
 }
 
 const (
-	// never is an interval of Raft's own that does not come: it looks at the number
-	// of entries alone, and at every group now and then.
+	// never disables Raft's own snapshot timer, which considers only the entry count and wakes every group
+	// periodically.
 	never = 100 * 365 * 24 * time.Hour
 	// snapshotPause is how long a group waits after a snapshot that failed.
 	snapshotPause = time.Second
-	// holdTime is how long what follows a snapshot is kept for a follower that got it
-	// and has not caught up, nor said anything.
+	// holdTime is how long the entries after a snapshot are kept for a follower that has received it and then gone
+	// silent without catching up.
 	holdTime = 30 * time.Second
-	// holdSlack are entries that may be appended between choosing what to keep and
-	// Raft's releasing the rest.
+	// holdSlack allows for entries that are appended after the retention is computed and before Raft applies it.
 	holdSlack = 256
 )
 
@@ -81,7 +80,7 @@ func (g *Group) snapshot() error {
 	return g.callRaft(func() raft.Future { return g.raft.Snapshot() })
 }
 
-// lastSnapshot keeps the next start short.
+// lastSnapshot takes a snapshot at shutdown, to speed up the next start.
 func (g *Group) lastSnapshot() {
 	if !g.growth.grown() || g.host.failing.Load() {
 		return
@@ -91,8 +90,8 @@ func (g *Group) lastSnapshot() {
 	}
 }
 
-// trail tells Raft how many entries to keep: those behind index, and what followers
-// need to which a snapshot is on its way, but nothing up to atLeast.
+// trail sets how many entries Raft keeps: those after index, plus any that followers receiving a snapshot need. Entries
+// up to atLeast are never kept.
 func (g *Group) trail(index, atLeast uint64) {
 	last := g.raft.LastIndex()
 	index = max(atLeast, g.holds.lowest(index, g.transport.LastIndex))
@@ -107,15 +106,15 @@ func (g *Group) trail(index, atLeast uint64) {
 	}
 }
 
-// holds are the snapshots on their way to followers: the log behind them is kept.
+// holds tracks the snapshots that are being sent to followers, so that the entries after them are kept.
 type holds struct {
 	mu       sync.Mutex
 	byServer map[string]hold
 }
 
 type hold struct {
-	index uint64    // of the snapshot
-	since time.Time // when it was sent; zero: it is on its way
+	index uint64    // index of the snapshot
+	since time.Time // when the transfer finished; zero while it is in progress
 }
 
 func (h *holds) begin(serverID string, index uint64) {
@@ -139,8 +138,7 @@ func (h *holds) end(serverID string, sent bool) {
 	h.byServer[serverID] = s
 }
 
-// lowest is the last entry that no follower needs; natural is where the log would
-// be cut without them.
+// lowest returns the highest index that no follower needs. natural is where the log would be cut without any holds.
 func (h *holds) lowest(natural uint64, progress func(string) (uint64, time.Time)) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -16,14 +16,14 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// often lets snapshots be taken and shipped after a few entries.
+// often lowers the limits, so that snapshots are taken and sent after a few entries.
 func often(w *world) *world {
 	w.limits = SnapshotLimits{Bytes: 8 << 10, Entries: 40, Trailing: 2 << 10, TrailingHeld: 1 << 20}
 	return w
 }
 
-// paced proposes when everybody has done with what was before: who has less of the
-// processor's time would lag, and be sent a snapshot.
+// paced proposes a batch and waits until all nodes are idle. Otherwise a node that gets less CPU time would lag and be
+// sent a snapshot.
 func paced(t testing.TB, p *process, batch []byte) {
 	t.Helper()
 	mustPropose(t, p, batch)
@@ -53,8 +53,7 @@ func firstIndex(t testing.TB, p *process) uint64 {
 	return first
 }
 
-// Raft keeps the trailing bytes and releases what lies before the snapshot; a
-// message that is still in its queue stays readable.
+// Raft releases the entries before a snapshot, except for the trailing bytes. Unsettled messages stay readable.
 func TestSnapshotsReleaseTheLog(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := often(newWorld(t))
@@ -68,7 +67,7 @@ func TestSnapshotsReleaseTheLog(t *testing.T) {
 			}
 		}
 		awaitEqual(t, ps)
-		time.Sleep(time.Second) // in a bubble: until nobody is busy
+		time.Sleep(time.Second) // in virtual time, this waits until all goroutines are idle
 		for _, p := range ps {
 			first, last := firstIndex(t, p), p.group.raft.LastIndex()
 			if kept := last - first; kept > 100 || kept < 5 {
@@ -84,7 +83,7 @@ func TestSnapshotsReleaseTheLog(t *testing.T) {
 	})
 }
 
-// Who publishes may wait until a log that has grown is released: that does not need more growth.
+// Publishers may be blocked until a large log is released, so releasing it must not depend on further growth.
 func TestAGroupAtRestLetsGoOfItsLog(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -125,8 +124,8 @@ func TestIdleGroupTakesNoSnapshots(t *testing.T) {
 	})
 }
 
-// A follower that was away comes back to a log that is gone, and gets the state and
-// the bodies, among them those of dead letters.
+// A follower returns after the entries that it needs were released. It receives the state and the bodies, including
+// those of dead-lettered messages.
 func TestFollowerThatLagsGetsSnapshotAndBodies(t *testing.T) {
 	for _, wiped := range []bool{false, true} {
 		t.Run(fmt.Sprintf("wiped %v", wiped), func(t *testing.T) {
@@ -147,7 +146,7 @@ func TestFollowerThatLagsGetsSnapshotAndBodies(t *testing.T) {
 				awaitEqual(t, ps)
 				away.kill()
 				publish(100)
-				mustPropose(t, l, settle(10, 20)) // it holds these
+				mustPropose(t, l, settle(10, 20)) // the absent follower has these messages
 				mustPropose(t, l, settle(90, 140))
 				mustPropose(t, l, queue.EncodeCommands(queue.Settle{Queue: theQueue, Kind: queue.Reject, Ranges: []queue.Range{{First: 30, Last: 31}, {First: 80, Last: 80}}, Bytes: queue.UnknownBytes}))
 				publish(100)
@@ -183,7 +182,7 @@ func TestFollowerThatLagsGetsSnapshotAndBodies(t *testing.T) {
 				if n, have := logOf(back).count, len(want); !wiped && n > have-40 {
 					t.Errorf("%d bodies of %d were sent, though most were there", n, have)
 				}
-				// It leads on with what it has.
+				// It can serve as leader with the data that it received.
 				w.prefer(back.id)
 				await(t, "leading", time.Minute, func() bool { return back.leads.Load() == 1 })
 				mustPropose(t, back, settle(1, 5))
@@ -205,8 +204,8 @@ func (r *reclaiming) first() uint64 {
 	return first
 }
 
-// What a snapshot counts as live may be settled and reclaimed before its body is
-// read: it is left out, and the receiver does not serve before it knows.
+// A message that is live in a snapshot may be settled and compacted before its body is sent. The body is omitted, and
+// the receiver does not serve until it has applied the settlement.
 func TestBodyReclaimedSinceTheSnapshotIsLeftOut(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := often(newWorld(t))
@@ -257,8 +256,8 @@ func TestBodyReclaimedSinceTheSnapshotIsLeftOut(t *testing.T) {
 	})
 }
 
-// Before a crash more may have been settled, and reclaimed, than the last snapshot
-// knows of: the log behind it says so.
+// Before a crash, messages that are live in the last snapshot may have been settled and compacted. The entries after
+// the snapshot account for them.
 func TestRestartAfterReclaimingWhatTheSnapshotCounts(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := often(newWorld(t))
@@ -292,8 +291,7 @@ func TestRestartAfterReclaimingWhatTheSnapshotCounts(t *testing.T) {
 	})
 }
 
-// A leader that finds a body missing which nothing has settled does not serve: its
-// replica is rebuilt.
+// A leader that lacks the body of an unsettled message does not serve. Its replica is rebuilt.
 func TestLeaderWithoutABodyIsRebuilt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := often(newWorld(t))
@@ -322,7 +320,7 @@ func TestLeaderWithoutABodyIsRebuilt(t *testing.T) {
 	})
 }
 
-// A state that is restored without bodies that nothing has settled is refused.
+// A restored state is rejected if bodies of unsettled messages are missing.
 func TestStateWithoutItsBodiesIsRefused(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := often(newWorld(t))
@@ -370,7 +368,7 @@ func TestStateWithoutItsBodiesIsRefused(t *testing.T) {
 	})
 }
 
-// A node whose disk fails to take a snapshot ends, as one whose log cannot be written. Where there is no room it tries again.
+// An I/O error while writing a snapshot stops the node, as it does for the log. On a full disk the snapshot is retried.
 func TestAFailingDiskEndsTheHost(t *testing.T) {
 	for _, broken := range []error{syscall.EIO, syscall.ENOSPC} {
 		bubble(t, func(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 )
 
-// start starts Raft, which panics over an entry that it cannot read, and gives up
-// when it can restore no snapshot.
+// start starts Raft and classifies its failures. Raft panics on an unreadable entry, and fails if it cannot restore any
+// snapshot.
 func (g *Group) start(conf *raft.Config, snapshots raft.SnapshotStore) (err error) {
 	taken := &openedSnapshots{SnapshotStore: snapshots}
 	defer func() {
@@ -24,14 +24,14 @@ func (g *Group) start(conf *raft.Config, snapshots raft.SnapshotStore) (err erro
 		cause, _ := p.(error)
 		switch failed := taken.failed.Load(); {
 		case p == nil && err == nil:
-		case failed != nil: // Raft has tried an older one, and the log does not reach back to that
+		case failed != nil: // Raft fell back to an older snapshot, which the log does not reach back to
 			err = wrapCorruption(*failed)
 		case log.NoDescriptor(cause):
-			err = cause // nothing is wrong with it, and Raft has started nothing yet
+			err = cause // the data is intact, and Raft has started no goroutine yet
 		case p != nil:
 			err = fmt.Errorf("%w: %v", errCorruptReplica, p)
 		case errors.Is(g.fsm.restoreErr, level.ErrUnknown):
-			err = g.fsm.restoreErr // nothing is wrong with it
+			err = g.fsm.restoreErr // the data is intact
 		case g.fsm.restoreErr != nil:
 			err = fmt.Errorf("%w: %w: %w", errCorruptReplica, err, g.fsm.restoreErr)
 		}
@@ -53,7 +53,7 @@ func (g *Group) start(conf *raft.Config, snapshots raft.SnapshotStore) (err erro
 	return nil
 }
 
-// openedSnapshots remembers why one could not be opened: Raft only logs that.
+// openedSnapshots records why a snapshot could not be opened, because Raft only logs that error.
 type openedSnapshots struct {
 	raft.SnapshotStore
 	failed atomic.Pointer[error]
@@ -68,19 +68,19 @@ func (s *openedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, er
 	return meta, content, err
 }
 
-// raftConfig is how Raft runs a group.
+// raftConfig returns the Raft configuration for a group.
 func (h *Host) raftConfig(g *Group) *raft.Config {
 	conf := raft.DefaultConfig()
 	conf.LocalID = raft.ServerID(h.cfg.Self)
 	conf.HeartbeatTimeout = h.cfg.HeartbeatTimeout
 	conf.ElectionTimeout = h.cfg.HeartbeatTimeout
 	conf.LeaderLeaseTimeout = h.cfg.HeartbeatTimeout
-	// A commit index travels with the next entries; when there are none, the
-	// followers have time. Shorter, it would cost every idle group a message.
+	// The commit index is sent with the next entries. Without new entries, followers do not need it urgently, and a
+	// shorter timeout would make every idle group send more messages.
 	conf.CommitTimeout = 2 * h.cfg.HeartbeatTimeout
-	conf.MaxAppendEntries = maxAppendEntries // of batches up to 256 KiB
+	conf.MaxAppendEntries = maxAppendEntries // each is a batch of up to 256 KiB
 	conf.BatchApplyCh = true
-	conf.SnapshotInterval = never // the group asks for them
+	conf.SnapshotInterval = never // the group triggers its own snapshots
 	conf.SnapshotThreshold = math.MaxUint64
 	conf.TrailingLogs = math.MaxUint64 // until the first snapshot
 	conf.ShutdownOnRemove = false      // the host stops groups
@@ -90,9 +90,8 @@ func (h *Host) raftConfig(g *Group) *raft.Config {
 	return conf
 }
 
-// firstConfiguration gives a group without any state the servers it was created
-// with. raft.BootstrapCluster would refuse for ever after a crash between its
-// two writes: the term, then the entry.
+// firstConfiguration writes the initial configuration of a group that has no state. It replaces raft.BootstrapCluster,
+// which fails permanently after a crash between its two writes (the term, then the entry).
 func (g *Group) firstConfiguration(snapshots raft.SnapshotStore, initial []string) error {
 	last, err := g.entries.LastIndex()
 	if err != nil || last > 0 {
@@ -107,7 +106,7 @@ func (g *Group) firstConfiguration(snapshots raft.SnapshotStore, initial []strin
 		return err
 	}
 	if term > 1 {
-		return nil // it has voted before it had a log: its leader sends the configuration
+		return nil // the replica voted before it had a log; its leader will send the configuration
 	}
 	var first raft.Configuration
 	for _, id := range initial {

@@ -2,17 +2,16 @@ package group
 
 import "github.com/warrenmq/warren/broker/queue"
 
-// Digest sums up the state of one replica. Replicas that have applied the same entries have
-// the same.
+// Digest summarizes the state of one replica. Replicas that have applied the same entries have equal digests.
 type Digest struct {
 	ID      uint64 `json:"id"`
-	Last    uint64 `json:"last"` // the entry that was applied last
+	Last    uint64 `json:"last"` // last applied index
 	Level   uint64 `json:"level"`
 	Hash    uint64 `json:"hash,string"`
-	Batches uint64 `json:"batches"` // published since a level that counts them
+	Batches uint64 `json:"batches"` // batches published since the group reached the level that counts them
 }
 
-// Digest looks through the whole state while nothing is applied.
+// Digest hashes the whole state. No entry is applied meanwhile.
 func (g *Group) Digest() Digest {
 	d := Digest{ID: g.id}
 	g.fsm.locked(func(s *queue.State) {

@@ -13,32 +13,32 @@ import (
 type Figures struct {
 	Group     uint64
 	Leading   bool
-	Leader    string // ServerID; "": none is known
+	Leader    string // ServerID; empty if unknown
 	Term      uint64
 	Elections uint64 // terms that have begun since the replica was opened here
 	Lately    uint64 // elections of the last hour, as this replica has seen them
-	Last      uint64 // entry of the log's end
+	Last      uint64 // last log index
 	Committed uint64
 	Applied   uint64
-	LedSince  time.Time     // when this node began to lead; zero when it does not
-	Contact   time.Time     // when the leader was last heard of; zero when leading, or never
-	Pending   int           // batches proposed here that have no answer yet
-	Latency   time.Duration // from proposing to applying the last of them that has one; 0: none has
+	LedSince  time.Time     // when this node became leader; zero on a follower
+	Contact   time.Time     // last contact with the leader; zero on the leader, or if there was none
+	Pending   int           // batches proposed on this node that await their result
+	Latency   time.Duration // time from proposal to apply of the last completed batch; 0 if none
 
-	Snapshot      uint64 // entry up to which the newest snapshot goes; 0: there is none
+	Snapshot      uint64 // index of the newest snapshot; 0 if there is none
 	SnapshotBytes int
-	SnapshotAt    time.Time // zero: before the replica was opened here
+	SnapshotAt    time.Time // zero if the snapshot was taken before the replica was opened
 
-	Followers []Follower // of the leader alone: the other members, by ServerID
+	Followers []Follower // the other members, sorted by ServerID; set only on the leader
 }
 
-// Follower is what a leader knows of another member's log.
+// Follower is the leader's view of another member's log.
 type Follower struct {
 	ServerID string
 	Voter    bool
-	Last     uint64    // entry of its end, as it said last
-	Behind   int64     // about how many bytes of entries it has not
-	Heard    time.Time // when that was; zero: not yet
+	Last     uint64    // last log index that it reported
+	Behind   int64     // estimated bytes of the entries that it lacks
+	Heard    time.Time // time of its last report; zero if there was none
 }
 
 // Figures returns the statistics of this replica.
@@ -72,8 +72,8 @@ func (g *Group) Figures() Figures {
 	return f
 }
 
-// Lacks says what a follower lacks whose log ends with an entry: about how many bytes, and since when
-// the first of it is there, zero when that is not known. It may read from disk.
+// Lacks returns the lag of a follower whose log ends at index last: the estimated bytes that it lacks, and when the
+// first missing entry was appended (zero if unknown). It may read from disk.
 func (g *Group) Lacks(last uint64) (bytes int64, since time.Time) {
 	if last >= g.raft.LastIndex() {
 		return 0, since
@@ -81,7 +81,7 @@ func (g *Group) Lacks(last uint64) (bytes int64, since time.Time) {
 	first, err := g.entries.FirstIndex()
 	var next raft.Log
 	if err == nil {
-		err = g.entries.GetLog(max(first, last+1), &next) // what was released is older still
+		err = g.entries.GetLog(max(first, last+1), &next) // released entries are even older
 	}
 	if err != nil {
 		g.logger.Debug("cannot determine the age of a log entry", "index", last+1, "error", err)
@@ -93,8 +93,8 @@ func (g *Group) Lacks(last uint64) (bytes int64, since time.Time) {
 type HostFigures struct {
 	Damaged int           // corrupt replicas that are closed until they can resynchronize
 	Rebuilt uint64        // replicas reopened to resynchronize since the process started
-	Answers log.Histogram // how long batches that were proposed here took until they were applied
-	Applied log.Histogram // how long replicas here took to apply what was committed together
+	Answers log.Histogram // time from proposal to apply, for batches proposed on this node
+	Applied log.Histogram // time that local replicas took to apply each batch of committed entries
 }
 
 // Figures returns the combined statistics of all replicas.

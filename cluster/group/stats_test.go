@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// What is measured says who leads, how far everybody is, and when a leader was lost.
+// The statistics show the leader, each replica's progress, and elections.
 func TestFiguresFollowTheGroup(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := often(newWorld(t))
@@ -16,7 +16,7 @@ func TestFiguresFollowTheGroup(t *testing.T) {
 			paced(t, l, padded(i))
 		}
 		awaitEqual(t, ps)
-		time.Sleep(5 * time.Second) // in a bubble: until the followers know the commit index
+		time.Sleep(5 * time.Second) // wait until the followers know the commit index
 		for _, p := range ps {
 			f, leads := p.group.Figures(), p == l
 			if f.Leading != leads || f.Leader != l.id || f.Last < 101 || f.Committed != f.Last || f.Applied != f.Last || f.Pending != 0 {
@@ -47,14 +47,14 @@ func TestFiguresFollowTheGroup(t *testing.T) {
 		before := rest[0].group.Figures()
 		l.kill()
 		awaitLeading(t, rest)
-		time.Sleep(5 * time.Second) // until both have heard of it
+		time.Sleep(5 * time.Second) // wait until both know the new leader
 		if after := rest[0].group.Figures(); after.Elections <= before.Elections || after.Lately <= before.Lately {
 			t.Errorf("%d elections, %d in the last hour; before the leader died %d and %d", after.Elections, after.Lately, before.Elections, before.Lately)
 		}
 	})
 }
 
-// A leader knows what a follower that is gone lacks: all that was written since.
+// The leader reports that a stopped follower lacks everything written since it stopped.
 func TestWhatAFollowerLacks(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		ps := newWorld(t).startThree()

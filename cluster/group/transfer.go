@@ -46,7 +46,7 @@ func (t *transfers) mayTry(term uint64, to string) bool {
 	return t.term != term || !failed || (!until.IsZero() && time.Now().After(until))
 }
 
-// refused tells whether a follower has refused a moment ago.
+// refused reports whether a follower has recently refused a transfer.
 func (t *transfers) refused(term uint64, to string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -86,13 +86,13 @@ var errNoTransferTarget = errors.New("no replica is eligible for leadership tran
 // failed. It takes at most one election timeout.
 func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 	if g.isCutOff.Load() {
-		return errNoTransferTarget // Raft would try without a pause to send what it cannot read
+		return errNoTransferTarget // Raft would busy-loop trying to send entries that it cannot read
 	}
 	if g.steppedDown() {
 		return errNoTransferTarget // the transport has handed it over, and Raft may be blocked
 	}
 	term := g.raft.CurrentTerm()
-	for _, well := range []bool{true, false} { // rather one that follows
+	for _, well := range []bool{true, false} { // prefer a follower that is caught up
 		for _, to := range candidates {
 			if to == g.host.cfg.Self || g.host.cfg.Yields(to) || !g.transfers.mayTry(term, to) || (well && !g.follows(to)) {
 				continue
@@ -132,7 +132,7 @@ func (g *Group) transferTo(to string) error {
 	if err == nil || errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 		return err
 	}
-	if time.Since(began) < g.host.cfg.HeartbeatTimeout { // Raft's election timeout, too
+	if time.Since(began) < g.host.cfg.HeartbeatTimeout { // equal to Raft's election timeout
 		g.transfers.fail(term, to, time.Now().Add(refusedPause))
 	} else {
 		g.transfers.timedOut(term, to, g.raft.LastIndex())

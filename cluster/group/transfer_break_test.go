@@ -12,7 +12,7 @@ import (
 func TestBrokenTransferGoesOnWhereItEnded(t *testing.T) {
 	interruptTransfer(t, []int{200, 400}, func(w *world, follower, _ *process) {
 		cut(w.network, follower)    // from both nodes, or the third would relay the transfer
-		time.Sleep(8 * time.Second) // until the silent connection is given up
+		time.Sleep(8 * time.Second) // until the silent connection times out
 		w.network.HealAll()
 	})
 }
@@ -36,7 +36,7 @@ func interruptTransfer(t *testing.T, thresholds []int, interrupt func(w *world, 
 		mustPropose(t, l, configure)
 		away := without(ps, l)[0]
 		away.kill()
-		const backlog = 600 // of 64 KiB: ten seconds at the rate
+		const backlog = 600 // 64 KiB messages: 10 s at the transfer rate
 		for i := uint64(1); i <= backlog; i++ {
 			mustPropose(t, l, large(i))
 		}
@@ -44,7 +44,7 @@ func interruptTransfer(t *testing.T, thresholds []int, interrupt func(w *world, 
 		back := w.start(away.id, three...)
 		rest := without(ps, away)
 		term := l.group.Status().Term
-		adopts := func() int { // in messages of the backlog
+		adopts := func() int { // counts ingested messages of the backlog
 			entries := logOf(back)
 			entries.mu.Lock()
 			defer entries.mu.Unlock()
@@ -84,12 +84,12 @@ func interruptTransfer(t *testing.T, thresholds []int, interrupt func(w *world, 
 	})
 }
 
-// A transfer takes as long as its bytes do at the rate. Time is virtual, so nothing else makes it last.
+// A transfer lasts as long as its size and the rate limit imply. Time is virtual, so nothing else adds to it.
 func TestTransferKeepsToItsRate(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const (
 			rate    = 1 << 20
-			backlog = 320 // of 64 KiB: twenty seconds at the rate
+			backlog = 320 // 64 KiB messages: 20 s at the transfer rate
 		)
 		w := often(newWorld(t))
 		w.segments, w.rate = 16<<20, rate
@@ -109,7 +109,7 @@ func TestTransferKeepsToItsRate(t *testing.T) {
 			defer entries.mu.Unlock()
 			return entries.bytes
 		}
-		// From the first bodies on: how long the leader takes to notice the follower does not count.
+		// Measure from the first bodies, to exclude the time that the leader takes to notice the follower.
 		await(t, "the first bodies", time.Minute, func() bool { return adopted() > 0 })
 		start, before := time.Now(), adopted()
 		await(t, "the snapshot", 5*time.Minute, func() bool { return back.group.fsm.position() >= backlog })

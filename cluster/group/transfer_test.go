@@ -26,8 +26,7 @@ func TestATransferThatFailedIsNotTriedAgainInItsTerm(t *testing.T) {
 	may(4, "c", false)
 }
 
-// The leader resigns while it still leads, before another takes over: when a node stops
-// in good order, and when the leadership drifts.
+// Resign is called while the node is still the leader, both on a graceful stop and when leadership is rebalanced.
 func TestALeaderResignsBeforeItHandsOver(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)

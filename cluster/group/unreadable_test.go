@@ -12,10 +12,10 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// lostLog is a group's log of which nothing can be read any more once an entry from index from on was stored.
+// lostLog is a group's log that becomes unreadable once it stores an entry at or above the index in from.
 type lostLog struct {
 	Entries
-	from atomic.Uint64 // 0: all is well
+	from atomic.Uint64 // 0 disables the fault
 	lost atomic.Bool
 }
 
@@ -62,8 +62,8 @@ func (l *lostLog) LastIndex() (uint64, error) {
 
 func (l *lostLog) IsMonotonic() bool { return true }
 
-// A leader that cannot read its own log hears its followers, and has nothing to send them: what it was
-// asked to append is never answered. It ends all the same, and another one leads.
+// A leader that cannot read its log stays in contact with its followers but cannot replicate, so its proposals never
+// complete. It must still stop, and another node must take over.
 func TestALeaderThatCannotReadItsLogStops(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -94,7 +94,7 @@ func TestALeaderThatCannotReadItsLogStops(t *testing.T) {
 				t.Errorf("rebuild: %v", err)
 			}
 		case <-time.After(30 * time.Second):
-			own.lost.Store(false) // or the test would not end, either
+			own.lost.Store(false) // otherwise the test would hang too
 			t.Error("the replica does not stop")
 			<-rebuilding
 		}
@@ -102,7 +102,7 @@ func TestALeaderThatCannotReadItsLogStops(t *testing.T) {
 			t.Error("what nobody else has was confirmed")
 		}
 		own.from.Store(0)
-		own.lost.Store(false) // it is wiped
+		own.lost.Store(false) // the log has been wiped
 		awaitLeading(t, without(ps, l))
 		await(t, "an empty replica", time.Minute, func() bool { return l.reopened() != nil })
 		reconcile(t, ps, three...)
@@ -110,8 +110,8 @@ func TestALeaderThatCannotReadItsLogStops(t *testing.T) {
 	})
 }
 
-// Who reports damage late means a replica that is gone: the one that took its place, or is
-// about to, has nothing to do with it.
+// A late corruption report refers to a replica that no longer exists. It must not affect the replacement, even one that
+// is still opening.
 func TestLateReportsOfDamageAreIgnored(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -129,7 +129,7 @@ func TestLateReportsOfDamageAreIgnored(t *testing.T) {
 		broken := without(ps, l)[0]
 		old := broken.group
 		reports := 0
-		late = func() { // while the next one is opened
+		late = func() { // runs while the replacement is being opened
 			reports++
 			broken.host.reportCorrupt(old, errFlipped)
 		}
@@ -151,8 +151,7 @@ func TestLateReportsOfDamageAreIgnored(t *testing.T) {
 	})
 }
 
-// A host that begins to run goes on with replicas that are given up. One that is not closed yet is
-// neither wiped nor opened again before it is.
+// Host.Run resumes pending discards. A replica is neither wiped nor reopened before it is closed.
 func TestAReplicaIsClosedBeforeItIsWiped(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// BenchmarkAppend stores entries one at a time from each group, on the disk of the temporary folder.
+// BenchmarkAppend stores entries one at a time from each group, on the disk that holds the temporary directory.
 func BenchmarkAppend(b *testing.B) {
 	for _, size := range []int{1 << 10, 64 << 10} {
 		for _, groups := range []int{1, 4, 12} {
@@ -69,7 +69,7 @@ func BenchmarkBacklog(b *testing.B) {
 	l.mustEnd(b)
 }
 
-// cpu returns the nanoseconds that the process has used.
+// cpu returns the CPU time that the process has used, in nanoseconds.
 func cpu(b *testing.B) int64 {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
@@ -78,8 +78,8 @@ func cpu(b *testing.B) int64 {
 	return u.Utime.Nano() + u.Stime.Nano()
 }
 
-// BenchmarkChurn appends entries of which all but one in a hundred are settled at once, with nobody
-// to say so and with space being reclaimed beside it.
+// BenchmarkChurn appends entries, 99% of which are settled immediately. It runs once without a Live, and once with
+// compaction in the background.
 func BenchmarkChurn(b *testing.B) {
 	for _, reclaim := range []bool{false, true} {
 		b.Run(fmt.Sprintf("reclaim=%t", reclaim), func(b *testing.B) {

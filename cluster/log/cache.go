@@ -7,25 +7,24 @@ import (
 )
 
 const (
-	// entryCost is what an entry costs beside its bytes: a slot, and a place in the map. A log
-	// of small entries costs mostly that.
+	// entryCost is the memory overhead of an entry: its slot and its map element. It dominates for small entries.
 	entryCost = 208
-	// blockSlots are allocated at once.
+	// blockSlots is the number of slots that are allocated together.
 	blockSlots = 256
 )
 
-// cache holds entries up to a number of bytes; the one that came first goes first.
+// cache is a FIFO cache of entries with a budget in bytes.
 type cache struct {
 	budget int64
 
 	mu     sync.Mutex
 	used   int64
-	slots  map[cacheKey]uint64 // number of the slot; slots are numbered as they come
-	blocks []*[blockSlots]slot // from that of the oldest slot on
+	slots  map[cacheKey]uint64 // slot numbers, assigned in insertion order
+	blocks []*[blockSlots]slot // starts with the block of the oldest slot
 	first  uint64              // number of the first slot in blocks
-	head   uint64              // oldest
-	tail   uint64              // next
-	seen   uint64              // tail, when rest or age was called last
+	head   uint64              // number of the oldest slot
+	tail   uint64              // number of the next slot to fill
+	seen   uint64              // value of tail at the last call of rest or age
 }
 
 type cacheKey struct {
@@ -33,7 +32,7 @@ type cacheKey struct {
 	ingested     bool
 }
 
-// slot holds an entry; one that was removed stays, empty, until it is the oldest.
+// slot holds an entry. The slot of a removed entry stays, empty, until it is the oldest.
 type slot struct {
 	key  cacheKey
 	log  raft.Log
@@ -54,7 +53,7 @@ func (c *cache) get(key cacheKey) (raft.Log, bool) {
 	return c.at(n).log, true
 }
 
-// add takes entries over without copying their bytes.
+// add caches entries without copying their bytes.
 func (c *cache) add(group uint64, ingested bool, logs ...*raft.Log) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -78,7 +77,7 @@ func (c *cache) add(group uint64, ingested bool, logs ...*raft.Log) {
 	}
 }
 
-// remove forgets the entries first to last of a group.
+// remove removes a group's entries in [first, last].
 func (c *cache) remove(group uint64, ingested bool, first, last uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -95,7 +94,7 @@ func (c *cache) remove(group uint64, ingested bool, first, last uint64) {
 	}
 }
 
-// rest lets all entries go if none has come since it was called last.
+// rest empties the cache if no entry was added since the previous call.
 func (c *cache) rest() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -105,7 +104,7 @@ func (c *cache) rest() {
 	c.seen = c.tail
 }
 
-// age lets the entries go that were there when it was called last.
+// age evicts the entries that were already cached at the previous call.
 func (c *cache) age() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -128,7 +127,7 @@ func (c *cache) emptyLocked() {
 	if c.blocks == nil {
 		return
 	}
-	c.slots, c.blocks, c.used = map[cacheKey]uint64{}, nil, 0 // a map that was large stays so
+	c.slots, c.blocks, c.used = map[cacheKey]uint64{}, nil, 0 // replace the map, because maps never shrink
 	c.first, c.head = c.tail, c.tail
 }
 
@@ -143,7 +142,7 @@ func (c *cache) at(n uint64) *slot {
 	return &c.blocks[i/blockSlots][i%blockSlots]
 }
 
-// dropLocked lets an entry go. Its slot still counts, until those before it are gone.
+// dropLocked removes an entry. Its slot counts toward the budget until all older slots are freed.
 func (c *cache) dropLocked(key cacheKey) {
 	n, ok := c.slots[key]
 	if !ok {
@@ -152,12 +151,12 @@ func (c *cache) dropLocked(key cacheKey) {
 	c.used -= c.at(n).cost - entryCost
 	*c.at(n) = slot{cost: entryCost}
 	delete(c.slots, key)
-	for c.head < c.tail && c.at(c.head).log.Index == 0 { // no entry has that
+	for c.head < c.tail && c.at(c.head).log.Index == 0 { // index 0 marks an empty slot
 		c.evictLocked()
 	}
 }
 
-// evictLocked frees the oldest slot, which may be one that was removed.
+// evictLocked frees the oldest slot, which may already be empty.
 func (c *cache) evictLocked() {
 	s := c.at(c.head)
 	if n, ok := c.slots[s.key]; ok && n == c.head {

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// What the cache holds costs what it may, whether entries are large or small, few or removed again.
+// The cache stays near its memory budget, whatever the size of the entries and even if some are removed.
 func TestTheCacheCostsWhatItMay(t *testing.T) {
 	const budget = 16 << 20
 	heap := func() int64 {
@@ -34,7 +34,7 @@ func TestTheCacheCostsWhatItMay(t *testing.T) {
 		if _, ok := c.get(cacheKey{last % 12, last / 12, false}); !ok && last%10 != 0 {
 			t.Errorf("entries of %d bytes: the newest is not there", size)
 		}
-		for i := range count { // in vain for most
+		for i := range count { // most are already evicted
 			c.remove(i%12, false, i/12, i/12)
 		}
 		if len(c.slots) > 0 {
@@ -44,7 +44,7 @@ func TestTheCacheCostsWhatItMay(t *testing.T) {
 	}
 }
 
-// What is in a cache that nobody adds to goes at the second look, and what comes then stays as before.
+// An idle cache is emptied by the second call of rest, and caches new entries as usual afterward.
 func TestACacheAtRestIsEmptied(t *testing.T) {
 	c := newCache(1 << 20)
 	held := func(index uint64) bool {
@@ -69,7 +69,7 @@ func TestACacheAtRestIsEmptied(t *testing.T) {
 	}
 }
 
-// A trickle of entries does not fill the cache: each goes at the second look, whatever came since.
+// A trickle of entries does not fill the cache: each is evicted by the second call of age, despite newer entries.
 func TestEntriesAgeOutOfACacheInUse(t *testing.T) {
 	c := newCache(1 << 20)
 	const entries = blockSlots + 10

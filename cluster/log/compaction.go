@@ -20,17 +20,17 @@ type compaction struct {
 	files []File
 	out   *segment
 	file  File
-	pos   int64 // behind what is in buf
-	from  int64 // where buf goes
-	since int64 // written and not synced
+	pos   int64 // file offset of the end of buf
+	from  int64 // file offset of the start of buf
+	since int64 // bytes written since the last sync
 	buf   []byte
 	moved map[uint64]move
 }
 
-// move is what becomes of a group's extents.
+// move describes how a compaction changes a group's extents.
 type move struct {
-	spanned uint64 // entries up to here are in spans now, those above are as they were
-	gone    uint64 // nothing is left up to here
+	spanned uint64 // entries up to this index are now in spans; later ones are unchanged
+	gone    uint64 // no entries remain up to this index
 }
 
 // compact copies the live data of consecutive segments to a new segment, which replaces them. After ErrNoSpace,
@@ -82,7 +82,7 @@ func (r *compactor) compact(ctx context.Context, from []candidate) (*segment, er
 	return w.out, r.prepare()
 }
 
-// abandon gives up what was written; the file keeps no more than is reserved for the next one.
+// abandon discards the partly written file and reserves space for the next compaction.
 func (w *compaction) abandon(err error) error {
 	r := w.r
 	name := path.Join(r.l.dir, compactionName)
@@ -91,7 +91,7 @@ func (w *compaction) abandon(err error) error {
 	if failed != nil {
 		return fmt.Errorf("clean up after failed compaction: %w", errors.Join(failed, err))
 	}
-	if again := r.prepare(); !NoDescriptor(again) { // it is tried again; err may be worse
+	if again := r.prepare(); !NoDescriptor(again) { // a descriptor shortage is retried later and must not mask err
 		err = errors.Join(err, again)
 	}
 	return err
@@ -113,7 +113,7 @@ func (w *compaction) write(ctx context.Context) error {
 		}
 	}
 	w.out.end = w.pos
-	w.out.lost = w.segs[0].lost // and by itself
+	w.out.lost = w.segs[0].lost // a segment with lost data is always compacted alone
 	w.out.left, w.out.sealed = w.out.lost, !w.out.lost
 	if w.out.sealed { // without a footer, every start marks the groups corrupt that were not dropped since
 		record, trailer := w.out.footer(w.out.index, w.pos)
@@ -132,7 +132,7 @@ func (w *compaction) write(ctx context.Context) error {
 	))
 }
 
-// group writes what is left of a group.
+// group writes the surviving records of a group.
 func (w *compaction) group(ctx context.Context, id uint64) error {
 	g := w.r.l.Group(id)
 	v := g.view()
@@ -190,7 +190,7 @@ func (w *compaction) group(ctx context.Context, id uint64) error {
 	return nil
 }
 
-// span writes a span: what Raft has released with gaps, what it still needs as it was.
+// span writes one span step. Released entries may have gaps. Entries that Raft still needs are copied unchanged.
 func (w *compaction) span(ctx context.Context, g *Group, s step, released uint64, left []survivor) error {
 	next := s.first
 	gap := func(last uint64) {
@@ -205,7 +205,7 @@ func (w *compaction) span(ctx context.Context, g *Group, s step, released uint64
 	for i := range left {
 		c := &left[i]
 		if c.index > released {
-			gap(c.index - 1) // what is void is not there: a later truncate says so
+			gap(c.index - 1) // void entries are omitted; a later truncate record accounts for them
 			next = c.index + 1
 		}
 		if err := w.entry(ctx, g, c); err != nil {
@@ -248,7 +248,7 @@ func (w *compaction) entry(ctx context.Context, g *Group, c *survivor) error {
 	return w.flush(writeMax / 4)
 }
 
-// control writes a head.
+// control writes a record that has no body.
 func (w *compaction) control(h head) {
 	var b [headBytes]byte
 	h.put(b[:])
@@ -257,8 +257,8 @@ func (w *compaction) control(h head) {
 	w.pos += headBytes
 }
 
-// flush writes what is gathered if that is more than a number of bytes, and syncs a part at a time: a
-// large sync would hold up the writer's.
+// flush writes the buffer if it holds more than atLeast bytes. It syncs in small steps, because a large sync would
+// delay the writer's syncs.
 func (w *compaction) flush(atLeast int) error {
 	if len(w.buf) <= atLeast {
 		return nil
@@ -293,7 +293,7 @@ func (w *compaction) name() error {
 	return nil
 }
 
-// swap makes the groups look into the new segment.
+// swap switches all groups to the new segment.
 func (w *compaction) swap() {
 	l := w.r.l
 	for _, g := range l.allGroups() {
@@ -308,7 +308,7 @@ func (w *compaction) swap() {
 	}
 }
 
-// moved makes the group's extents those of the new segment.
+// moved points the group's extents at the new segment.
 func (g *Group) moved(w *compaction) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -28,7 +28,7 @@ const (
 
 	corruptHoldTime = time.Hour // how long a corrupt segment that its group still uses is not compacted
 	joinMax         = 64        // segments compacted into one
-	reserveBytes    = 64 << 10  // reserved for the next segment that has little in it
+	reserveBytes    = 64 << 10  // disk space reserved for one small compacted segment
 )
 
 // compactor frees space in segments that are no longer written to. It copies the live data of one segment, or of
@@ -40,7 +40,7 @@ type compactor struct {
 	spare    File // named compactionName: space for a small segment, even on a full disk; may be nil
 	diskFull bool // only compactions that need no free space are run
 	deferred bool // this pass skipped a segment whose live data is still shrinking
-	swept    int  // where the next pass goes on to count segments again
+	swept    int  // position at which the next pass resumes recounting segments
 }
 
 // wakeCompactor signals that there may be something to compact.
@@ -51,11 +51,11 @@ func (l *Log) wakeCompactor() {
 	}
 }
 
-// run works until ctx ends. Its error is fatal.
+// run compacts segments until ctx is canceled. Any error is fatal.
 func (r *compactor) run(ctx context.Context) error {
 	defer func() {
 		if r.spare != nil {
-			r.spare.Close() // whatever is in it is removed at the next start
+			r.spare.Close() // the next start removes the file
 		}
 	}()
 	if err := r.prepare(); err != nil && !NoDescriptor(err) {
@@ -75,7 +75,7 @@ func (r *compactor) run(ctx context.Context) error {
 			return nil
 		}
 		select {
-		case <-r.l.compactWake: // the pass that begins sees it
+		case <-r.l.compactWake: // the coming pass covers this change
 			again = time.After(compactRecheck)
 		default:
 		}
@@ -101,10 +101,10 @@ func (r *compactor) run(ctx context.Context) error {
 	}
 }
 
-// pace slows down reading and writing.
+// pace limits the rate of reads and writes.
 type pace struct {
 	ctx   context.Context
-	rate  int64 // bytes a second
+	rate  int64 // bytes per second
 	bytes int64
 }
 
@@ -160,7 +160,7 @@ type candidate struct {
 	*segment
 	count
 	size, need int64
-	rewritten  bool // in this pass
+	rewritten  bool // compacted in this pass
 }
 
 // computeLiveness estimates the live data in each segment. The segment that is being written is pinned.
@@ -215,7 +215,7 @@ func (r *compactor) selectForCount(segments []*segment, counts counts) map[*segm
 	from := r.swept
 	for n := range segments {
 		i := (from + n) % len(segments)
-		j := segments[i].liveness // written by this goroutine alone
+		j := segments[i].liveness // only this goroutine writes it
 		switch {
 		case !j.counted || j.last.pinned || j.last.kept != counts.of(segments[i]).kept:
 			asked[segments[i]] = true
@@ -228,7 +228,7 @@ func (r *compactor) selectForCount(segments []*segment, counts counts) map[*segm
 	return asked
 }
 
-// measureAll measures those of which more has gone than when they were measured.
+// measureAll measures the candidates whose live count has dropped since their last measurement.
 func (r *compactor) measureAll(ctx context.Context, candidates []candidate) ([]candidate, error) {
 	measured := 0
 	for i := range candidates {
@@ -274,7 +274,7 @@ func (r *compactor) measureAll(ctx context.Context, candidates []candidate) ([]c
 // tie), and its neighbors if they are mostly dead or small.
 func (r *compactor) choose(all []candidate) (from, to int) {
 	segment := r.l.cfg.SegmentBytes
-	least := min(reserveBytes, segment/8) // less is not worth a file
+	least := min(reserveBytes, segment/8) // a smaller gain is not worth a new file
 	var need, waste int64
 	for _, c := range all {
 		need += c.need
@@ -291,7 +291,7 @@ func (r *compactor) choose(all []candidate) (from, to int) {
 		if c.pinned || c.rewritten || c.size-c.need < least || float64(c.need) > limit*float64(c.size) || (r.diskFull && c.need > 0) {
 			return false
 		}
-		shrinking := c.need > 0 && time.Since(c.liveness.fell) < patience // fell is written by this goroutine alone
+		shrinking := c.need > 0 && time.Since(c.liveness.fell) < patience // only this goroutine writes fell
 		r.deferred = r.deferred || shrinking
 		return !shrinking
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
-// filled is a log with one group of several segments.
+// filled returns a running log with one group whose entries span several segments.
 func filled(t *testing.T, disk *memfs.FS, cfg log.Config, last uint64) (*running, *liveSet, []*raft.Log) {
 	t.Helper()
 	l := start(t, disk, dir, cfg)
@@ -27,7 +27,7 @@ func filled(t *testing.T, disk *memfs.FS, cfg log.Config, last uint64) (*running
 	return l, live, es
 }
 
-// A full disk takes entries again when what is on it was settled.
+// A full disk accepts entries again once its messages are settled.
 func TestAFullDiskIsFreed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
@@ -37,7 +37,7 @@ func TestAFullDiskIsFreed(t *testing.T) {
 		l.Group(1).SetLive(live)
 		time.Sleep(time.Minute)
 		_, size := segments(t, disk)
-		disk.Limit(size + 16<<10) // no room for a segment, and none to rewrite one
+		disk.Limit(size + 16<<10) // no space for a new segment or a full-size compaction
 		var full error
 		for i := uint64(301); full == nil; i++ {
 			es = append(es, live.store(rand.New(rand.NewPCG(i, 1)), entries(1, i, i, 1, 300))...)
@@ -52,9 +52,9 @@ func TestAFullDiskIsFreed(t *testing.T) {
 		for n := last - 10; n > 0; n-- {
 			live.set(n)
 		}
-		live.set(5, 0) // is stuck
+		live.set(5, 0) // a stuck message
 		for i := uint64(1); i < 40; i++ {
-			if err := l.Group(1).DeleteRange(1, i*5); err != nil { // also on a full disk
+			if err := l.Group(1).DeleteRange(1, i*5); err != nil { // must work on a full disk too
 				t.Fatalf("release to %d: %v", i*5, err)
 			}
 		}
@@ -80,7 +80,7 @@ func TestAFullDiskIsFreed(t *testing.T) {
 	})
 }
 
-// A disk that fails while segments are rewritten ends Run; the next start has all that is live.
+// A disk failure during compaction makes Run fail. The next start finds all live data.
 func TestFailuresOfRewritingEndTheLog(t *testing.T) {
 	for n := range uint64(60) {
 		synctest.Test(t, func(t *testing.T) {
@@ -94,7 +94,7 @@ func TestFailuresOfRewritingEndTheLog(t *testing.T) {
 			if err := l.Group(1).DeleteRange(1, 290); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(time.Minute) // the writer has made its mark
+			time.Sleep(time.Minute) // let the writer write its mark record
 			l.Group(1).SetLive(live)
 			disk.Slow(time.Millisecond)
 			time.Sleep(500*time.Millisecond + time.Duration(n)*100*time.Microsecond)
@@ -111,7 +111,7 @@ func TestFailuresOfRewritingEndTheLog(t *testing.T) {
 					t.Fatal(err)
 				}
 				l.Close()
-			default: // it was done before
+			default: // compaction finished before the failure
 				heal()
 				if err := l.end(); err != nil {
 					t.Fatal(err)
@@ -137,7 +137,7 @@ func TestFailuresOfRewritingEndTheLog(t *testing.T) {
 	}
 }
 
-// Of a log that was rewritten, a lost or damaged file is found.
+// A lost or corrupt file is detected in a compacted log.
 func TestDamageToRewrittenSegmentsIsFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
@@ -218,8 +218,8 @@ func TestDamageToRewrittenSegmentsIsFound(t *testing.T) {
 	})
 }
 
-// Damage that the reclaimer meets is held against a group once the others can rebuild its replica;
-// until then all that is whole can be read.
+// Corruption that the compactor finds marks a group corrupt only once the other replicas can rebuild this one. Until
+// then, all intact entries stay readable.
 func TestReclaimingWaitsForAGroupThatCannotSpareItsReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := writeGroups(t, 150, 700)
@@ -242,7 +242,7 @@ func TestReclaimingWaitsForAGroupThatCannotSpareItsReplica(t *testing.T) {
 		}
 		flip(t, w.disk, w.segments[0], int64(strings.Index(string(b), string(content(2, 9, 1, 700))))+500, 0)
 		l.Group(2).SetLive(live)
-		for _, g := range []uint64{1, 3} { // the segment is worth being rewritten
+		for _, g := range []uint64{1, 3} { // make the segment worth compacting
 			if err := l.Group(g).DeleteRange(1, 140); err != nil {
 				t.Fatal(err)
 			}
@@ -257,7 +257,7 @@ func TestReclaimingWaitsForAGroupThatCannotSpareItsReplica(t *testing.T) {
 		}
 		spare.Store(true)
 		time.Sleep(2 * time.Hour)
-		if err := l.Group(1).DeleteRange(1, 145); err != nil { // there is something to reclaim again
+		if err := l.Group(1).DeleteRange(1, 145); err != nil { // trigger another compaction
 			t.Fatal(err)
 		}
 		time.Sleep(10 * time.Minute)
@@ -268,7 +268,7 @@ func TestReclaimingWaitsForAGroupThatCannotSpareItsReplica(t *testing.T) {
 	})
 }
 
-// Space that a damaged entry takes comes back when its group was dropped.
+// The space of a corrupt entry is freed after its group is dropped.
 func TestADamagedSegmentGoesWithItsGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := writeGroups(t, 12, 60)

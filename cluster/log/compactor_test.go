@@ -19,7 +19,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
-// A batch of these tests is, for each message, ordinal u8, length u16, bytes.
+// These tests encode each message of a batch as: ordinal (u8), length (u16), bytes.
 
 func batch(rng *rand.Rand, group, index, term uint64, size int) []byte {
 	var b []byte
@@ -53,10 +53,10 @@ func thin(b []byte, keep []uint32) []byte {
 	return out
 }
 
-// liveSet is the state machine of a group, as far as the log is concerned.
+// liveSet stands in for a group's state machine. It implements log.Live.
 type liveSet struct {
 	mu   sync.Mutex
-	live map[uint64][]uint32 // what was applied and is not settled
+	live map[uint64][]uint32 // ordinals of the applied, unsettled messages, by index
 }
 
 func newLiveSet() *liveSet { return &liveSet{live: map[uint64][]uint32{}} }
@@ -74,7 +74,7 @@ func (s *liveSet) LiveEntries(first, last uint64, yield func(index uint64, ordin
 	for _, index := range indexes {
 		ordinals := slices.Clone(s.live[index])
 		if index%13 == 0 {
-			ordinals = nil // all of it, as far as the log has to know
+			ordinals = nil // nil means that the whole entry is live
 		}
 		if !yield(index, ordinals) {
 			return
@@ -92,7 +92,7 @@ func (s *liveSet) set(index uint64, ordinals ...uint32) {
 	s.live[index] = ordinals
 }
 
-// store makes batches of entries, all of whose messages are live.
+// store replaces the data of each entry with a batch of messages.
 func (s *liveSet) store(rng *rand.Rand, es []*raft.Log) []*raft.Log {
 	for _, e := range es {
 		e.Data = batch(rng, 9, e.Index, e.Term, len(e.Data))
@@ -108,7 +108,7 @@ func (s *liveSet) apply(es []*raft.Log) {
 	}
 }
 
-// settle finishes with some messages, mostly old ones.
+// settle settles some messages, mostly old ones.
 func (s *liveSet) settle(rng *rand.Rand) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -123,7 +123,7 @@ func (s *liveSet) settle(rng *rand.Rand) {
 	}
 }
 
-// check compares what is live of a released entry, and that nothing else is served for it.
+// check verifies that the log returns the live messages of a released entry, and no data that the entry never had.
 func (s *liveSet) check(g *log.Group, e *raft.Log) error {
 	s.mu.Lock()
 	ordinals := s.live[e.Index]
@@ -149,7 +149,7 @@ func (s *liveSet) check(g *log.Group, e *raft.Log) error {
 	return nil
 }
 
-// forget what was cut off: the machine applied it only in the eyes of this test.
+// only forgets the entries that were truncated. A real state machine would never have applied them.
 func (s *liveSet) only(acked []*raft.Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -164,8 +164,8 @@ func (s *liveSet) only(acked []*raft.Log) {
 	}
 }
 
-// install is what a snapshot from another node does: bodies first, then the state, then Raft's log
-// is emptied. It may end with a crash anywhere, and is then as if it had never been.
+// install simulates a snapshot from another node: it ingests the bodies, restores the state and empties the Raft log. A
+// crash at any point must leave the group as if the installation had never begun.
 func (m *model) install(g *log.Group) error {
 	last := m.last() + 1 + m.rng.Uint64N(6)
 	bodies := newLiveSet().store(m.rng, entries(m.id, m.last()+1, last, m.term, m.rng.IntN(1<<(4+m.rng.IntN(10)))))
@@ -183,7 +183,7 @@ func (m *model) install(g *log.Group) error {
 		return err
 	}
 	time.Sleep(time.Duration(m.rng.IntN(1000)) * time.Millisecond)
-	m.live.apply(bodies) // restored
+	m.live.apply(bodies) // the state is restored
 	if first := m.first; len(m.visible()) > 0 {
 		err := m.do(operation{name: "empty", apply: func(m *model) { m.first = m.last() + 1 }},
 			func() error { return g.DeleteRange(first, m.last()) })
@@ -195,7 +195,7 @@ func (m *model) install(g *log.Group) error {
 	return nil
 }
 
-// again puts entries that are known to be committed in their places.
+// again replaces each entry with the committed entry of the same index, if there is one.
 func (m *model) again(es []*raft.Log) {
 	for i, e := range es {
 		if c := m.committed[e.Index]; c != nil {
@@ -239,7 +239,7 @@ func TestReclaimingSurvivesCrashes(t *testing.T) {
 	}
 }
 
-// reclaimCrashes runs several lives of one disk whose messages are settled, in random places.
+// reclaimCrashes repeatedly crashes and restarts a log on one disk while random messages are settled.
 func reclaimCrashes(seed uint64) (sum log.Stats, err error) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	disk := memfs.New(seed)
@@ -301,7 +301,7 @@ func reclaimLife(l *log.Log, disk *memfs.FS, models []*model, rng *rand.Rand) (*
 	}
 	next := disk.Crash()
 	wg.Wait()
-	r.end() // the disk is gone: there is no good end
+	r.end() // an error is expected after the crash
 	return next, errors.Join(errs...)
 }
 
@@ -324,7 +324,7 @@ func segments(t testing.TB, disk *memfs.FS) (files int, size int64) {
 	return files, size
 }
 
-// One message is stuck, and much is published and settled behind it.
+// One message stays unsettled while many later ones are published and settled.
 func TestAStuckMessageHoldsNothingElse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
@@ -368,7 +368,7 @@ func TestAStuckMessageHoldsNothingElse(t *testing.T) {
 	})
 }
 
-// What is said to be live without ordinals is kept as it is, beside what is thinned.
+// An entry that is reported live with nil ordinals is kept unchanged, while its neighbors are thinned.
 func TestEntriesAreKeptWhole(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
@@ -409,7 +409,7 @@ func TestEntriesAreKeptWhole(t *testing.T) {
 	})
 }
 
-// What Raft has not released is kept, dead or not, in segments that are otherwise dead.
+// Entries that Raft has not released are kept, settled or not, even if the rest of their segment is dead.
 func TestUnreleasedEntriesAreKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)

@@ -14,11 +14,11 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
-// written is a stopped disk and what is on it.
+// written is the disk of a stopped log, with its expected content.
 type written struct {
 	disk     *memfs.FS
-	segments []string // with records
-	end      int64    // of the records of the last one
+	segments []string // segments that hold records
+	end      int64    // offset at which the records of the last segment end
 	want     map[uint64][]*raft.Log
 }
 
@@ -58,8 +58,8 @@ func writeGroups(t *testing.T, count uint64, size int) *written {
 	return w
 }
 
-// check opens a damaged disk: each group is as it was, or refuses, or refuses the entries that are
-// damaged. It returns how many are corrupt.
+// check opens a corrupted disk and returns the number of corrupt groups. Each group must be unchanged, fail entirely,
+// or fail to read only its corrupt entries.
 func (w *written) check(t *testing.T, disk *memfs.FS, what string, at int64) int {
 	t.Helper()
 	l, err := log.Open(disk, dir, log.Config{SegmentBytes: small.SegmentBytes, Logger: quiet})
@@ -180,7 +180,7 @@ func TestCutFilesAreFound(t *testing.T) {
 			}
 		}
 		if i == len(w.segments)-1 {
-			continue // nothing tells that there was one more
+			continue // the loss of the last segment cannot be detected
 		}
 		disk := w.disk.Clone()
 		if err := disk.Remove(name); err != nil {
@@ -201,7 +201,7 @@ func TestOtherGroupsGoOnBesideACorruptOne(t *testing.T) {
 	}
 	at := int64(strings.Index(string(b), string(content(3, 5, 1, 60)))) + 30
 	flip(t, w.disk, name, at, 3)
-	for life := range 3 { // the damage is found again at every start
+	for life := range 3 { // every start detects the corruption again
 		l := start(t, w.disk, dir, small)
 		if c := l.Corrupt(); len(c) != 1 || !errors.Is(c[3], log.ErrCorrupt) || l.Damaged() != nil {
 			t.Fatalf("life %d: corrupt: %v", life, c)
@@ -254,7 +254,7 @@ func TestDamageFoundWhileReadingIsReported(t *testing.T) {
 		t.Fatalf("sealed segments were read: %v", c)
 	}
 	var e raft.Log
-	for i := uint64(1); i < 9; i++ { // in order, so that the damaged one is read ahead
+	for i := uint64(1); i < 9; i++ { // in order, so that read-ahead reaches the corrupt entry
 		if err := l.Group(2).GetLog(i, &e); err != nil || !same(&e, w.want[2][i-1]) {
 			t.Fatalf("entry %d: %v", i, err)
 		}
@@ -271,7 +271,7 @@ func TestDamageFoundWhileReadingIsReported(t *testing.T) {
 	l.mustEnd(t)
 }
 
-// A sector that the disk cannot read is damage like any other, and of the entry in it alone.
+// An unreadable sector counts as corruption, and only of the entry that it belongs to.
 func TestUnreadableSectorIsDamage(t *testing.T) {
 	w := writeGroups(t, 150, 700)
 	b, err := w.disk.Peek(w.segments[0])
@@ -287,7 +287,7 @@ func TestUnreadableSectorIsDamage(t *testing.T) {
 	cfg.OnCorrupt = func(group uint64, err error) { reported = append(reported, group) }
 	l := start(t, w.disk, dir, cfg)
 	var e raft.Log
-	for i := uint64(1); i < 9; i++ { // in order, so that the sector is in every window
+	for i := uint64(1); i < 9; i++ { // in order, so that every read-ahead window includes the sector
 		if err := l.Group(2).GetLog(i, &e); err != nil || !same(&e, w.want[2][i-1]) {
 			t.Fatalf("entry %d: %v", i, err)
 		}
@@ -319,7 +319,7 @@ func TestNewerFormatIsRefused(t *testing.T) {
 	}
 }
 
-// What stands behind a torn tail must not come back when later records end where it begins.
+// Records after a torn tail must not reappear when new records happen to end exactly where they begin.
 func TestTornTailIsWiped(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
@@ -333,7 +333,7 @@ func TestTornTailIsWiped(t *testing.T) {
 	}
 	third := int64(strings.Index(string(b), string(content(1, 3, 1, 1000)))) - 56
 	sixth := int64(strings.Index(string(b), string(content(1, 6, 1, 1000))))
-	// Of that write the fourth and fifth entry got to the disk; the last has no mark behind it.
+	// Only the fourth and fifth entries of that write reached the disk, and no mark record follows.
 	for at, n := range map[int64]int64{third: 512, sixth: int64(len(b)) - sixth} {
 		if err := disk.Poke(name, make([]byte, n), at); err != nil {
 			t.Fatal(err)
@@ -350,7 +350,7 @@ func TestTornTailIsWiped(t *testing.T) {
 	r.Close()
 }
 
-// The next segment says that the one before it was synced to its end.
+// The next segment's begin record proves that the previous segment was synced to its end.
 func TestDamageAtTheEndOfASegmentThatIsNotYetSealed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
@@ -364,7 +364,7 @@ func TestDamageAtTheEndOfASegmentThatIsNotYetSealed(t *testing.T) {
 		}
 		name := dir + "/0000000000000001.seg"
 		for _, at := range []int{10, 500, 1000} {
-			disk := disk.Clone() // before the keeper gets to sealing
+			disk := disk.Clone() // before the preallocator seals the segment
 			b, err := disk.Peek(name)
 			if err != nil {
 				t.Fatal(err)

@@ -18,24 +18,24 @@ import (
 
 var seed = flag.Uint64("seed", 0, "replay one schedule of TestAcknowledgedSurvivesCrashes")
 
-// model is what one group's log may be after a crash: what was acknowledged, or that with the one
-// operation that was under way.
+// model describes the valid states of a group's log after a crash: all acknowledged operations, with or without the one
+// that was in flight.
 type model struct {
 	id      uint64
 	rng     *rand.Rand
 	term    uint64
-	first   uint64      // what Raft sees begins here
-	acked   []*raft.Log // from index 1 on or behind a gap, released ones too
+	first   uint64      // first index that Raft sees
+	acked   []*raft.Log // includes released entries; starts at index 1 or after a gap
 	pending *operation
-	live    *liveSet // nil: nobody says what is live
+	live    *liveSet // nil if the group has no Live
 
-	committed map[uint64]*raft.Log // came with snapshots: nothing else can stand there
+	committed map[uint64]*raft.Log // entries from snapshots; no other entry may use their indexes
 }
 
 type operation struct {
 	name  string
-	apply func(m *model)             // when it is acknowledged
-	part  func(m *model) []*raft.Log // entries of which any number may have got to the disk
+	apply func(m *model)             // called when the operation is acknowledged
+	part  func(m *model) []*raft.Log // entries of which any prefix may have reached the disk
 }
 
 func (m *model) last() uint64 {
@@ -104,7 +104,7 @@ func (m *model) do(op operation, call func() error) error {
 	return nil
 }
 
-// settle compares the recovered log with the model and takes over what became of the pending operation.
+// settle compares the recovered log with the model, and updates the model with the outcome of the pending operation.
 func (m *model) settle(l *log.Log) error {
 	without := m.matches(l)
 	if without == nil || m.pending == nil {
@@ -184,7 +184,7 @@ func TestAcknowledgedSurvivesCrashes(t *testing.T) {
 	}
 }
 
-// crashes runs several lives of one disk.
+// crashes repeatedly crashes and restarts a log on one disk.
 func crashes(seed uint64) error {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	disk := memfs.New(seed)
@@ -223,8 +223,7 @@ func corruption(l *log.Log) error {
 	return errors.Join(errs...)
 }
 
-// live appends from all groups until the machine crashes, mostly during a sync, or now and then is
-// stopped.
+// live appends from all groups until the machine crashes, usually during a sync. Occasionally it stops cleanly instead.
 func live(l *log.Log, disk *memfs.FS, models []*model, rng *rand.Rand) (*memfs.FS, error) {
 	r := run(l)
 	disk.Slow(time.Duration(1+rng.IntN(3)) * time.Millisecond)
@@ -249,7 +248,7 @@ func live(l *log.Log, disk *memfs.FS, models []*model, rng *rand.Rand) (*memfs.F
 	}
 	next := disk.Crash()
 	wg.Wait()
-	r.end() // the disk is gone: there is no good end
+	r.end() // an error is expected after the crash
 	return next, errors.Join(errs...)
 }
 

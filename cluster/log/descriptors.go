@@ -10,12 +10,12 @@ import (
 )
 
 const (
-	descriptorRetry = time.Second // between attempts to open a file without a descriptor to spare
-	descriptorWarns = time.Minute // between lines that say so
+	descriptorRetry = time.Second // retry interval while no file descriptor is available
+	descriptorWarns = time.Minute // minimum interval between warnings about the shortage
 )
 
-// NoDescriptor tells of an error that the process, or the machine, has no file descriptor left.
-// Nothing is wrong with the disk then: what was asked for can be tried again.
+// NoDescriptor reports whether err means that the process or the system is out of file descriptors. This is not a disk
+// failure, so the operation can be retried.
 func NoDescriptor(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }

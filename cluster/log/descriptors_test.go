@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
-// lines counts what is logged as a warning or worse.
+// lines counts the log records at warning level or above.
 type lines struct {
 	mu sync.Mutex
 	n  int
@@ -35,7 +35,7 @@ func (l *lines) count() int {
 	return l.n
 }
 
-// A process without a file descriptor to spare can open no segment: that read fails, and may be tried again.
+// Without a free file descriptor, a segment cannot be opened. Only that read fails, and it can be retried.
 func TestAReadWithoutADescriptorFailsAlone(t *testing.T) {
 	w := writeGroups(t, 150, 700)
 	cfg := small
@@ -57,7 +57,7 @@ func TestAReadWithoutADescriptorFailsAlone(t *testing.T) {
 	l.mustEnd(t)
 }
 
-// What the log holds open itself, so that reading is quick, it gives up first.
+// When descriptors run out, the log first closes the files that it keeps open for fast reads.
 func TestOwnDescriptorsAreGivenUpFirst(t *testing.T) {
 	w := writeGroups(t, 150, 700)
 	cfg := small
@@ -74,7 +74,7 @@ func TestOwnDescriptorsAreGivenUpFirst(t *testing.T) {
 	l.mustEnd(t)
 }
 
-// scarce is a disk for a process that may have so many files open.
+// scarce is a file system that limits the number of open files.
 type scarce struct {
 	log.FS
 	mu   sync.Mutex
@@ -86,7 +86,7 @@ type counted struct {
 	of *scarce
 }
 
-// scarce takes all descriptors that are left.
+// scarce uses up all remaining descriptors if now is true.
 func (d *scarce) scarce(now bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -115,7 +115,7 @@ func (f counted) Close() error {
 	return f.File.Close()
 }
 
-// The log waits for a descriptor when it needs a new segment, seals or reclaims, and says so now and then.
+// The log waits for a descriptor to create, seal or compact a segment, and logs a warning periodically.
 func TestTheLogWaitsForADescriptor(t *testing.T) {
 	for name, none := range map[string]error{"process": syscall.EMFILE, "machine": syscall.ENFILE} {
 		t.Run(name, func(t *testing.T) {
@@ -129,7 +129,7 @@ func TestTheLogWaitsForADescriptor(t *testing.T) {
 				want := entries(1, 1, 200, 1, 1000)
 				store(t, l.Log, 1, want[:100]) // more than a segment
 				l.Group(1).SetLive(&liveSet{})
-				if err := l.Group(1).DeleteRange(1, 60); err != nil { // the first is to be reclaimed
+				if err := l.Group(1).DeleteRange(1, 60); err != nil { // make the first segment eligible for compaction
 					t.Fatal(err)
 				}
 				disk.FailOpens(none)
@@ -169,7 +169,7 @@ func TestTheLogWaitsForADescriptor(t *testing.T) {
 	}
 }
 
-// A log that waits for a descriptor ends when it is told to.
+// A log can be stopped while it waits for a descriptor.
 func TestALogThatWaitsForADescriptorEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)

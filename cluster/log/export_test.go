@@ -16,7 +16,7 @@ func NewerHeader(b []byte) []byte {
 	return b
 }
 
-// Buffers is how many are kept for reading ahead.
+// Buffers returns the number of pooled read-ahead buffers.
 func (l *Log) Buffers() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// failing is a disk whose reads of segments fail as fail says.
+// failing is a file system whose segment reads return the error that fail returns.
 type failing struct {
 	log.FS
 	fail func(name string) error
@@ -34,7 +34,7 @@ func (f failingFile) ReadAt(b []byte, off int64) (int, error) {
 	return f.File.ReadAt(b, off)
 }
 
-// Who was reading while a group began anew has found nothing that is wrong with it now.
+// A read that fails while its group is being dropped does not mark the new, empty group corrupt.
 func TestDamageToWhatWasDroppedIsNone(t *testing.T) {
 	w := writeGroups(t, 150, 700)
 	var l *running

@@ -140,7 +140,7 @@ func TestFullDiskRefusesAndRecovers(t *testing.T) {
 	})
 }
 
-// Raft goes on with a wrong last index when it could not store what replaces a conflict.
+// Raft would continue with a wrong last index if it failed to store the entries that replace conflicting ones.
 func TestFullDiskAfterAConflictEndsTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
@@ -161,8 +161,8 @@ func TestFullDiskAfterAConflictEndsTheLog(t *testing.T) {
 	})
 }
 
-// A follower with a full disk takes a snapshot in and cannot store what comes behind it: Raft counts
-// on nothing that is gone, so the log goes on, and stores it when there is room.
+// A follower with a full disk installs a snapshot and cannot store the next entries. Raft does not rely on any deleted
+// entry, so the log keeps running and stores them once there is space.
 func TestFullDiskBehindASnapshotRefusesAndRecovers(t *testing.T) {
 	for _, first := range []uint64{51, 60} {
 		synctest.Test(t, func(t *testing.T) {
@@ -193,7 +193,7 @@ func TestFullDiskBehindASnapshotRefusesAndRecovers(t *testing.T) {
 	}
 }
 
-// What replaces everything, a conflict with the first entry, must be stored all the same.
+// A conflict with the first entry also deletes the whole log, but here the replacement entries must be stored.
 func TestFullDiskAfterAConflictWithTheFirstEntryEndsTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
@@ -222,7 +222,7 @@ func TestRestartOnAFullDisk(t *testing.T) {
 	disk.Limit(1)
 	l = start(t, disk, dir, small)
 	wantLog(t, l.Log, 1, entries(1, 1, 50, 1, 1000))
-	store(t, l.Log, 1, entries(1, 51, 55, 1, 1000)) // there is room in the segment
+	store(t, l.Log, 1, entries(1, 51, 55, 1, 1000)) // these still fit in the segment
 	l.mustEnd(t)
 }
 
@@ -233,7 +233,7 @@ func TestRecoveredTailIsSyncedBeforeItIsServed(t *testing.T) {
 			disk := memfs.New(s)
 			l := start(t, disk, dir, small)
 			store(t, l.Log, 1, entries(1, 1, 5, 1, 3000))
-			synctest.Wait() // the next segment is made
+			synctest.Wait() // wait for the next segment to be preallocated
 			disk.FailSync(errors.New("broken"))
 			if err := l.Group(1).StoreLogs(entries(1, 6, 8, 1, 3000)); err == nil {
 				t.Fatal("stored without a sync")
@@ -244,7 +244,7 @@ func TestRecoveredTailIsSyncedBeforeItIsServed(t *testing.T) {
 			r := open(t, disk, dir, small)
 			want := entries(1, 1, 8, 1, 3000)
 			wantLog(t, r, 1, want)
-			disk = disk.Crash() // without Run
+			disk = disk.Crash() // Run was never called
 			r.Close()
 			l = start(t, disk, dir, small)
 			wantLog(t, l.Log, 1, want)

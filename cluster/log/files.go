@@ -9,8 +9,8 @@ import (
 // errGone means that compaction replaced a segment after it was looked up.
 var errGone = errors.New("segment was replaced by compaction")
 
-// files holds segments open. The one that is written to is held by the writer; of the others no
-// more than max stay open beyond those in use.
+// files caches open segment files. The writer holds the active segment open. Apart from files in use, at most max stay
+// open.
 type files struct {
 	fs  FS
 	max int
@@ -25,7 +25,7 @@ type files struct {
 type handle struct {
 	file File
 	refs int
-	used uint64 // when, in uses
+	used uint64 // logical time of the last use
 }
 
 func newFiles(fs FS, max int) *files { return &files{fs: fs, max: max, open: map[*segment]*handle{}} }
@@ -49,7 +49,7 @@ func (f *files) acquire(s *segment) (File, error) {
 	if err != nil {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		if s.gone { // meanwhile
+		if s.gone { // compacted in the meantime
 			return nil, errGone
 		}
 		return nil, fmt.Errorf("open segment: %w", err)
@@ -57,26 +57,26 @@ func (f *files) acquire(s *segment) (File, error) {
 	return f.add(s, file)
 }
 
-// retire makes acquire refuse a segment that was rewritten: it has to be looked up again. Those
-// who have its file read on; the last of them closes it.
+// retire makes acquire fail for a compacted segment, so that readers repeat their lookup. Readers that already hold the
+// file continue, and the last one closes it.
 func (f *files) retire(s *segment) {
 	f.mu.Lock()
 	s.gone = true
 	file := f.idleLocked(s)
 	f.mu.Unlock()
 	if file != nil {
-		file.Close() // was only read from
+		file.Close() // read-only use, so the error is irrelevant
 	}
 }
 
-// alone tells whether the caller is the only one who has the file of a segment that is gone, and will be.
+// alone reports whether the caller is the only holder of a retired segment's file. No other can acquire it later.
 func (f *files) alone(s *segment) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return s.gone && s.handle != nil && s.handle.refs == 1
 }
 
-// idleLocked takes out the file of a segment that is gone when nobody uses it.
+// idleLocked removes and returns the file of a retired segment if it is not in use.
 func (f *files) idleLocked(s *segment) File {
 	if !s.gone || s.handle == nil || s.handle.refs > 0 {
 		return nil
@@ -87,7 +87,7 @@ func (f *files) idleLocked(s *segment) File {
 	return file
 }
 
-// add hands over an open file and acquires it; another goroutine may have been first.
+// add registers an open file and acquires it. If another goroutine registered one first, add uses that file instead.
 func (f *files) add(s *segment, file File) (File, error) {
 	f.mu.Lock()
 	if f.closed || s.gone {
@@ -106,7 +106,7 @@ func (f *files) add(s *segment, file File) (File, error) {
 	used := f.useLocked(s)
 	idle := f.evictLocked()
 	f.mu.Unlock()
-	// Both were only read from: there is nothing to lose in closing them.
+	// Both files were only read, so errors from Close are irrelevant.
 	if file != nil {
 		file.Close()
 	}
@@ -118,7 +118,7 @@ func (f *files) add(s *segment, file File) (File, error) {
 
 func (f *files) release(s *segment) {
 	f.mu.Lock()
-	if s.handle != nil { // nil: closed meanwhile
+	if s.handle != nil { // nil if it was closed in the meantime
 		s.handle.refs--
 	}
 	file := f.idleLocked(s)
@@ -135,7 +135,7 @@ func (f *files) useLocked(s *segment) File {
 	return s.handle.file
 }
 
-// evictLocked takes out the file that was not used for longest when there are too many.
+// evictLocked removes and returns the least recently used file if too many are open.
 func (f *files) evictLocked() File {
 	if len(f.open) <= f.max {
 		return nil
@@ -168,7 +168,7 @@ func (f *files) closeIdle() bool {
 	}
 	f.mu.Unlock()
 	for _, file := range idle {
-		file.Close() // was only read from
+		file.Close() // read-only use, so the error is irrelevant
 	}
 	return len(idle) > 0
 }

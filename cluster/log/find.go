@@ -12,12 +12,12 @@ import (
 // found is a segment's file as recovery sees it.
 type found struct {
 	seg  *segment
-	scan *scan // nil: sealed
+	scan *scan // nil if the segment is sealed
 
-	prev, prevEnd uint64 // what its begin record says, if it is whole
+	prev, prevEnd uint64 // from the begin record, if that is intact
 }
 
-// find opens the segments in order: footers of sealed ones, records of the others.
+// find loads the segments in order. It reads the footers of sealed segments and the records of the others.
 func (l *Log) find() ([]found, error) {
 	names, err := l.fs.ReadDir(l.dir)
 	if err != nil {
@@ -72,9 +72,8 @@ func (l *Log) loadRepaired(s *segment) (found, error) {
 	return load(l.fs, l.dir, s.number, s.generation)
 }
 
-// blank tells whether nothing was ever written behind a segment's header: it was made for what would come next.
-// The first write would have begun with the page behind that. A header of zeros is no header that was corrupt by
-// itself: more may be lost.
+// blank reports whether a segment was preallocated but never written to. The first write would have started in the page
+// after the header. An all-zero header does not count as blank: it suggests that more than the header is lost.
 func (l *Log) blank(s *segment) bool {
 	zeros := func(from, to int64) bool {
 		return l.walk(s, from, min(to, s.size), func(_ File, b []byte, _ int64) error {
@@ -87,8 +86,8 @@ func (l *Log) blank(s *segment) bool {
 	return s.size >= 2*blockBytes && !zeros(0, blockBytes) && zeros(blockBytes, 2*blockBytes)
 }
 
-// survey finds the segments in order, and the names of those that others stand for: a rewritten
-// one was whole before it had its name, and what it stands for was to be removed.
+// survey returns the current segments in order, and the names of the files that compacted segments replace. Those are
+// obsolete, because a compacted segment gets its name only when it is complete.
 func survey(fs FS, dir string, names []string) (current []*segment, old []string, err error) {
 	for _, name := range names {
 		number, generation, ok := segmentNumber(name)
@@ -100,7 +99,7 @@ func survey(fs FS, dir string, names []string) (current []*segment, old []string
 			h, err := readHeader(fs, dir, number, generation)
 			if err == nil {
 				s = h
-			} else if !errors.Is(err, ErrCorrupt) { // load finds that, too
+			} else if !errors.Is(err, ErrCorrupt) { // load reports the corruption later
 				return nil, nil, fmt.Errorf("segment %d: %w", number, err)
 			}
 		}
@@ -126,7 +125,7 @@ func readHeader(fs FS, dir string, number uint64, generation uint32) (*segment, 
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close() // only read from
+	defer f.Close() // read-only use
 	size, err := f.Size()
 	if err != nil {
 		return nil, err
@@ -134,7 +133,7 @@ func readHeader(fs FS, dir string, number uint64, generation uint32) (*segment, 
 	return loadHeader(f, dir, size)
 }
 
-// loadHeader makes a segment of its first block. One that the disk cannot read is corrupt.
+// loadHeader builds a segment from its header block. An unreadable header counts as corrupt.
 func loadHeader(f File, dir string, size int64) (*segment, error) {
 	block := make([]byte, min(size, blockBytes))
 	if err := readWritten(f, block, 0); err != nil {
@@ -143,15 +142,15 @@ func loadHeader(f File, dir string, size int64) (*segment, error) {
 	return parseHeaderBlock(dir, block)
 }
 
-// load reads the footer of a segment, or its records. ErrCorrupt says that not even its header can be
-// trusted; what is found then is a segment of which all is lost.
+// load reads a segment's footer or, failing that, its records. ErrCorrupt means that even the header is invalid. The
+// result then describes a segment whose entire content is lost.
 func load(fs FS, dir string, number uint64, generation uint32) (out found, err error) {
 	name := path.Join(dir, segmentName(number, generation))
 	f, err := fs.Open(name)
 	if err != nil {
 		return found{}, err
 	}
-	defer f.Close() // only read from
+	defer f.Close() // read-only use
 	size, err := f.Size()
 	if err != nil {
 		return found{}, err
@@ -185,13 +184,13 @@ func load(fs FS, dir string, number uint64, generation uint32) (out found, err e
 		return found{}, err
 	}
 	out.scan.short = size < seg.allocated
-	if generation > 0 { // it was synced as a whole before it had its name
+	if generation > 0 { // a compacted segment is fully synced before it is renamed
 		out.scan.synced = max(out.scan.synced, out.scan.end)
 		if n := len(out.scan.items); n > 0 {
 			last := out.scan.items[n-1]
 			out.scan.synced = max(out.scan.synced, last.at+last.size)
 		}
-		out.scan.short = true // its footer is gone, and nobody knows what else
+		out.scan.short = true // the footer is missing, and records may be too
 	}
 	return out, nil
 }

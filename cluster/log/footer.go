@@ -14,8 +14,8 @@ const trailerBytes = 40
 
 var trailerMagic = []byte("WARRENFT")
 
-// footer makes a sealed segment's last bytes: the footer record, which starts
-// at end, and the trailer. The sections' places are noted in the index.
+// footer encodes the last bytes of a sealed segment: the footer record, which starts at offset end, and the trailer. It
+// records the offset of each section in the index.
 func (s *segment) footer(x index, end int64) (record, trailer []byte) {
 	record = make([]byte, headBytes)
 	ids := slices.Sorted(maps.Keys(x))
@@ -48,7 +48,7 @@ func (s *segment) footer(x index, end int64) (record, trailer []byte) {
 	return record, trailer
 }
 
-// appendSection writes where the event's entries are, and notes where that stands.
+// appendSection appends the locations of the event's entries, and records the offset of that section.
 func (e *event) appendSection(record []byte, end int64, seed uint32) []byte {
 	e.section = uint32(end) + uint32(len(record))
 	if e.offsets != nil {
@@ -87,7 +87,7 @@ func appendDirectory(b []byte, ids []uint64, x index) []byte {
 	return b
 }
 
-// trailer is where a sealed segment's parts are.
+// trailer locates the parts of a sealed segment.
 type trailer struct {
 	number    uint64
 	seed      uint32
@@ -114,7 +114,7 @@ func parseTrailer(b []byte) (trailer, bool) {
 
 var errDirectory = errors.New("malformed index in segment footer")
 
-// directoryReader reads varints and remembers that one was missing.
+// directoryReader reads varints and records whether any read failed.
 type directoryReader struct {
 	b   []byte
 	bad bool
@@ -130,7 +130,7 @@ func (r *directoryReader) uvarint() uint64 {
 	return v
 }
 
-// count reads a number of things of which each takes at least size bytes.
+// count reads an element count. It fails if the remaining input cannot hold that many elements of size bytes.
 func (r *directoryReader) count(size int) int {
 	n := r.uvarint()
 	if n > uint64(len(r.b)/size) {
@@ -140,7 +140,7 @@ func (r *directoryReader) count(size int) int {
 	return int(n)
 }
 
-// parseDirectory reads a directory whose runs' offsets lie in [from, to) of the file.
+// parseDirectory decodes a footer's directory. The sections that it refers to must lie in [from, to) of the file.
 func parseDirectory(b []byte, from, to int64) (index, error) {
 	r := directoryReader{b: b}
 	groups := r.count(3)
@@ -155,7 +155,7 @@ func parseDirectory(b []byte, from, to int64) (index, error) {
 			switch {
 			case err != nil:
 				return nil, err
-			case g.ingested.kind != 0: // is the last
+			case g.ingested.kind != 0: // no event may follow the ingested bodies
 				return nil, errDirectory
 			case e.kind == kindIngested:
 				g.ingested = e
@@ -205,14 +205,14 @@ func (r *directoryReader) event(from, to int64) (event, error) {
 	return e, nil
 }
 
-// loadFooter reads the index of a sealed segment; false when it has no whole footer.
+// loadFooter reads the index of a sealed segment. It returns false if the segment has no intact footer.
 func (s *segment) loadFooter(f File, size int64) (bool, error) {
 	if size < blockBytes+trailerBytes {
 		return false, nil
 	}
 	b := make([]byte, min(size-blockBytes, directoryGuess))
 	err := readFull(f, b, size-int64(len(b)))
-	if unreadable(err) { // what stands before the directory may be at fault
+	if unreadable(err) { // the bad sector may lie before the directory
 		b = b[len(b)-trailerBytes:]
 		err = readFull(f, b, size-trailerBytes)
 	}
@@ -241,7 +241,7 @@ func (s *segment) loadFooter(f File, size int64) (bool, error) {
 	}
 	x, err := parseDirectory(d, int64(t.end)+headBytes, int64(t.directory))
 	if err != nil {
-		return false, nil // a whole checksum over nonsense: read the records instead
+		return false, nil // valid checksum but invalid content: scan the records instead
 	}
 	s.index, s.end, s.size, s.sealed = x, int64(t.end), size, true
 	return true, nil

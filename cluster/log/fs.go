@@ -5,25 +5,25 @@ import (
 	"io"
 )
 
-// FS is all that the log asks of a disk. Names are paths with slashes.
+// FS is the file system interface that the log needs. Names are slash-separated paths.
 type FS interface {
-	// MkdirAll makes a folder and those above it, durably.
+	// MkdirAll durably creates a directory and its parents.
 	MkdirAll(dir string) error
-	// ReadDir returns the names in a folder.
+	// ReadDir returns the names in a directory.
 	ReadDir(dir string) ([]string, error)
-	// Create makes an empty file or empties the one that is there.
+	// Create creates a file, or truncates it if it exists.
 	Create(name string) (File, error)
-	// Open opens a file that is there, for reading and writing.
+	// Open opens an existing file for reading and writing.
 	Open(name string) (File, error)
 	Rename(from, to string) error
 	Remove(name string) error
-	// SyncDir makes the names in a folder durable.
+	// SyncDir makes the names in a directory durable.
 	SyncDir(dir string) error
-	// Lock takes a lock that ends with the process; ErrLocked when another holds it.
+	// Lock takes a lock that is released when the process exits. It returns ErrLocked if the lock is already held.
 	Lock(name string) (io.Closer, error)
 }
 
-// File is an open file. Reads may run beside each other and beside a write.
+// File is an open file. Reads may run concurrently with each other and with one write.
 type File interface {
 	io.ReaderAt
 	io.Closer
@@ -32,11 +32,11 @@ type File interface {
 	Size() (int64, error)
 	// Truncate cuts the file to size.
 	Truncate(size int64) error
-	// Allocate reserves space up to size, which reads as zero where nothing was written.
+	// Allocate reserves space up to size. Unwritten space reads as zeros.
 	Allocate(size int64) error
-	// Sync makes all that was written durable.
+	// Sync makes all earlier writes durable.
 	Sync() error
 }
 
-// ErrLocked says that another process has the folder open.
+// ErrLocked means that another process has the directory open.
 var ErrLocked = errors.New("log directory is in use by another process")

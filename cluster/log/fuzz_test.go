@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// memory is a file of these bytes.
+// memory is an in-memory file.
 type memory []byte
 
 func (m memory) ReadAt(b []byte, off int64) (int, error) { return bytes.NewReader(m).ReadAt(b, off) }
@@ -55,7 +55,7 @@ func FuzzRecord(f *testing.F) {
 	f.Add(b[blockBytes:], uint32(9))
 	f.Add(b[blockBytes:blockBytes+headBytes], uint32(9))
 	f.Fuzz(func(t *testing.T, in []byte, seed uint32) {
-		if len(in) >= headBytes { // make the checksum right now and then, to come further
+		if len(in) >= headBytes { // sometimes fix the checksum, to reach the code after the check
 			if in[0]%2 == 0 {
 				binary.LittleEndian.PutUint32(in, headCRC(in, seed))
 			}
@@ -80,7 +80,7 @@ func FuzzRecord(f *testing.F) {
 	})
 }
 
-// FuzzScan changes a segment: the scan must end, in order and within the file.
+// FuzzScan corrupts a segment. The scan must terminate, and its items must be in order and within the file.
 func FuzzScan(f *testing.F) {
 	f.Add(image(false, 0, 10, 5000, 3), uint16(4100), byte(1))
 	f.Add(image(true, 0, 10, 5000, 3), uint16(5000), byte(0x80))
@@ -151,8 +151,8 @@ func FuzzDirectory(f *testing.F) {
 	})
 }
 
-// FuzzPairs looks up entries in a section that was changed: what is found was written, and an
-// entry is not taken for a reclaimed one because its pair is damaged.
+// FuzzPairs looks up entries in a corrupted section. Any pair that it finds must have been written, and a corrupt pair
+// must not make its entry look compacted.
 func FuzzPairs(f *testing.F) {
 	f.Add(uint16(600), uint64(300), uint32(77), byte(4))
 	f.Add(uint16(1), uint64(0), uint32(3), byte(1))

@@ -17,18 +17,18 @@ var (
 	_ raft.MonotonicLogStore = (*Group)(nil)
 )
 
-// Group is one group's log. Its methods may be called at once from any goroutine.
+// Group is one group's log. It is safe for concurrent use.
 type Group struct {
 	log *Log
 	id  uint64
 
-	tail         bounds // the writer's: with what it has staged
-	short        bool   // the writer's: cut off at its end and not yet appended to
+	tail         bounds // writer only: the bounds including staged requests
+	short        bool   // writer only: truncated, and not appended to since
 	possibleLoss error  // owned by recovery: corruption that may have destroyed all its entries; nil after a drop
 
 	mu       sync.RWMutex
-	bounds            // what is durable
-	extents  []extent // where entries are, released ones too; ascending, no index twice
+	bounds            // the durable entries
+	extents  []extent // locations of all entries, including released ones; ascending and disjoint
 	ingested []extent // where snapshot payloads are, in the order of their records
 	held     bool     // bodies were ingested, and Raft has not written since
 	corrupt  error
@@ -39,20 +39,20 @@ type Group struct {
 	corruptRecords  []*CorruptRecord // guarded by mu
 	corruptionFound chan struct{}    // one token: corruptRecords has grown
 
-	appended atomic.Uint64 // bytes of entries since Open
+	appended atomic.Uint64 // bytes of entries appended since Open
 
 	ingesting ingestBuffer
 
 	readMu sync.Mutex
-	reads  [readersMax]uint64 // where those who read in order will go on
+	reads  [readersMax]uint64 // the next index of each sequential reader
 	reader int
 }
 
-// readersMax is how many sequential readers of one group are told apart.
+// readersMax is the number of sequential readers that are tracked per group.
 const readersMax = 8
 
-// bounds of what Raft sees: entries released+1 to last. Nothing when they are equal; what comes
-// next has last+1.
+// bounds is the range of entries that Raft sees: released+1 to last. It is empty if the two are equal. The next entry
+// has index last+1.
 type bounds struct{ released, last uint64 }
 
 func (b *bounds) apply(k kind, index uint64) {
@@ -109,7 +109,7 @@ func (g *Group) GetLog(index uint64, entry *raft.Log) error {
 		*entry, _, err = g.log.fetch(p)
 		return err
 	})
-	if errors.Is(err, errCompacted) { // what Raft needs never is
+	if errors.Is(err, errCompacted) { // entries that Raft needs are never compacted
 		err = g.log.reportCorruption(location{group: g, index: index}, fmt.Errorf("entry %d is missing: %w", index, ErrCorrupt))
 	}
 	return err
@@ -124,10 +124,11 @@ func (g *Group) retryIfCompacted(do func() error) error {
 	}
 }
 
-// Payload returns the Data of an entry, also of a released or ingested one. It must not be changed.
-// Of one that was thinned it is what Config.Thin made of it. raft.ErrLogNotFound: it was
-// compacted, or never here; if it has live messages, the group will be found corrupt. fromDisk says
-// that it was in memory no more when it was needed.
+// Payload returns the Data of an entry, even a released or ingested one. The caller must not modify it. For a thinned
+// entry it is the output of Config.Thin. fromDisk reports that the entry had to be read from disk.
+//
+// raft.ErrLogNotFound means that the entry was compacted or never stored here. If such an entry has live messages, the
+// group will be found corrupt.
 func (g *Group) Payload(index uint64) (payload []byte, fromDisk bool, err error) {
 	e, fromDisk, err := g.bodyAgain(index, g.log.fetch)
 	return e.Data, fromDisk, err
@@ -150,8 +151,8 @@ func (g *Group) StoreLogs(logs []*raft.Log) error {
 	return g.log.submit(r)
 }
 
-// DeleteRange cuts off the end of the group's log, or releases its beginning, durably. All of it
-// counts as released.
+// DeleteRange durably truncates the end of the group's log or releases its beginning. Deleting the whole log counts as
+// a release.
 func (g *Group) DeleteRange(min, max uint64) error {
 	if err := g.check(); err != nil {
 		return err
@@ -161,7 +162,7 @@ func (g *Group) DeleteRange(min, max uint64) error {
 	return g.log.submit(r)
 }
 
-// check returns what is wrong with the group.
+// check returns the group's corruption error, if any.
 func (g *Group) check() error {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -179,13 +180,13 @@ type location struct {
 	group    *Group
 	index    uint64
 	seg      *segment
-	last     uint64 // of the entries that count and follow in the same segment
+	last     uint64 // last index of the valid entries that follow in the same segment
 	changed  uint64
 	ingested bool
 }
 
-// hasLocked tells whether the group still has something there. Without an index that is anything in the
-// segment, without a segment it always has.
+// hasLocked reports whether the group still has data at p. If p has no index, any entry in the segment counts. If p has
+// no segment, the result is always true.
 func (g *Group) hasLocked(p *location) bool {
 	if p.seg == nil {
 		return true
@@ -212,7 +213,7 @@ func (g *Group) locate(index uint64, released bool) (location, error) {
 	return location{group: g, index: index, seg: g.extents[i].seg, last: g.extents[i].last, changed: g.changed}, nil
 }
 
-// appendedLocked notes count entries from first on in seg.
+// appendedLocked records that seg holds count entries, starting at index first.
 func (g *Group) appendedLocked(seg *segment, first, count uint64) {
 	last := first + count - 1
 	if n := len(g.extents); n > 0 && g.extents[n-1].seg == seg && g.extents[n-1].last+1 == first && !g.extents[n-1].span {
@@ -224,7 +225,7 @@ func (g *Group) appendedLocked(seg *segment, first, count uint64) {
 	g.apply(kindEntry, last)
 }
 
-// spannedLocked notes a span.
+// spannedLocked records a span.
 func (g *Group) spannedLocked(seg *segment, first, last uint64) {
 	g.extents = append(g.extents, extent{seg: seg, first: first, last: last, span: true})
 	g.apply(kindEntry, last)
@@ -243,7 +244,7 @@ func (g *Group) ingestedLocked(seg *segment, first, last uint64) {
 	g.ingested = append(g.ingested, extent{seg: seg, first: first, last: last, span: true})
 }
 
-// controlLocked notes a truncate, release or drop.
+// controlLocked applies a truncate, release or drop.
 func (g *Group) controlLocked(k kind, index uint64) {
 	switch k {
 	case kindDrop:
@@ -259,7 +260,7 @@ func (g *Group) controlLocked(k kind, index uint64) {
 	g.apply(k, index)
 }
 
-// cutLocked forgets where the entries from index on are.
+// cutLocked forgets the locations of the entries at index and above.
 func (g *Group) cutLocked(index uint64) {
 	g.changed++
 	n := len(g.extents)
@@ -304,7 +305,7 @@ func (g *Group) markCorruptLocked(err error) (first bool) {
 	return true
 }
 
-// inOrder reports whether a reader goes on at index, and remembers that it was there.
+// inOrder reports whether index continues a sequential read, and records the reader's new position.
 func (g *Group) inOrder(index uint64) bool {
 	g.readMu.Lock()
 	defer g.readMu.Unlock()

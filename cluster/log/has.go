@@ -8,19 +8,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Has tells whether Body would find an entry. It reads no bodies; where only some entries of a
-// range are left it reads the segment's footer, and waits if there is no descriptor for that. What cannot
-// be read counts as not there.
+// Has reports whether Body would find an entry, without reading the body. For a range with gaps it reads the segment's
+// footer, and waits for a file descriptor if necessary. An unreadable entry counts as missing.
 func (g *Group) Has(index uint64) bool {
 	for {
 		err := g.retryIfCompacted(func() error { return g.find(index) })
 		if !NoDescriptor(err) {
 			return err == nil
 		}
-		g.log.warnNoDescriptor(err) // whoever asks would take the entry for lost
+		g.log.warnNoDescriptor(err) // keep trying: false would tell the caller that the entry is lost
 		select {
 		case <-g.log.ended:
-			return true // nor is it lost now
+			return true // stopping the log does not lose the entry
 		case <-time.After(descriptorRetry):
 		}
 	}

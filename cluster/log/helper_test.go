@@ -20,7 +20,7 @@ const dir = "data/log"
 
 var quiet = slog.New(slog.NewTextHandler(io.Discard, nil))
 
-// running is a log with its Run.
+// running is a log whose Run method runs in a goroutine.
 type running struct {
 	*log.Log
 	stop   context.CancelFunc
@@ -51,7 +51,7 @@ func run(l *log.Log) *running {
 	return r
 }
 
-// end stops the log and returns what Run and Close said.
+// end stops the log and returns the errors of Run and Close.
 func (r *running) end() error {
 	r.stop()
 	return errors.Join(<-r.result, r.Close())
@@ -64,7 +64,7 @@ func (r *running) mustEnd(t testing.TB) {
 	}
 }
 
-// entry is told by its group, index and term alone.
+// entry returns an entry whose content is derived from its group, index and term.
 func entry(group, index, term uint64, size int) *raft.Log {
 	e := &raft.Log{Index: index, Term: term, Type: raft.LogType(index % 3), Data: content(group, index, term, size)}
 	if index%4 == 0 {
@@ -111,7 +111,7 @@ func same(a, b *raft.Log) bool {
 		bytes.Equal(a.Extensions, b.Extensions) && a.AppendedAt.Equal(b.AppendedAt)
 }
 
-// wantLog checks that a group has just these entries.
+// wantLog checks that a group has exactly these entries.
 func wantLog(t testing.TB, l *log.Log, group uint64, want []*raft.Log) {
 	t.Helper()
 	g := l.Group(group)
@@ -142,8 +142,8 @@ func wantLog(t testing.TB, l *log.Log, group uint64, want []*raft.Log) {
 	}
 }
 
-// churn stores entries of group 1, a kilobyte each, and releases most of them soon, so that segments are removed
-// while others are written. It takes 20 ms an entry, of a bubble's time.
+// churn stores 1 KB entries in group 1 and soon releases most of them, so that segments are removed while others are
+// written. It takes 20 ms of virtual time per entry.
 func churn(t testing.TB, l *log.Log, count uint64) {
 	t.Helper()
 	for i := range count {

@@ -8,37 +8,36 @@ import (
 	"sort"
 )
 
-// index says what one segment holds, by group. Of a sealed segment it holds
-// runs without offsets, which are read from the footer.
+// index describes the content of one segment, by group. For a sealed segment it omits the offsets of runs, which are
+// read from the footer.
 type index map[uint64]*groupIndex
 
-// groupIndex is what a segment holds of one group.
+// groupIndex describes one group's records in a segment.
 type groupIndex struct {
 	events   []event
-	ingested event  // bodies of snapshots; kind 0 when there are none
-	bytes    uint64 // of the group's entries, with heads
+	ingested event  // bodies from snapshot payloads; kind is 0 if there are none
+	bytes    uint64 // size of the group's entries, including record heads
 }
 
-// event is a run of consecutive entries, a span with what is left of it, or a record that makes
-// entries void or unneeded. A later event overrides an earlier one. The ingested bodies of a
-// segment are one event.
+// event is a run of consecutive entries, a span with its surviving entries, or a record that voids or releases entries.
+// A later event overrides an earlier one. All ingested bodies of a segment form one event.
 type event struct {
-	kind    kind // kindEntry: a run
+	kind    kind // kindEntry means a run
 	first   uint64
 	last    uint64   // run, span, ingested
-	count   uint32   // of entries that are here
-	section uint32   // sealed: where the offsets of a run, or the pairs, are
-	offsets *offsets // run; not sealed
+	count   uint32   // number of entries present
+	section uint32   // file offset of the offsets or pairs, once the segment is sealed
+	offsets *offsets // only for a run in an unsealed segment
 	pairs   []pair   // span, ingested: ascending; not sealed
 }
 
-// pair is where an entry is.
+// pair maps an entry's index to its file offset.
 type pair struct {
 	index  uint64
 	offset uint32
 }
 
-// pairBytes is what a pair takes on disk: index, offset, checksum.
+// pairBytes is the size of a pair on disk: index, offset and checksum.
 const pairBytes = 16
 
 func (e *event) holds(index uint64) bool {
@@ -54,7 +53,7 @@ func (x index) group(id uint64) *groupIndex {
 	return g
 }
 
-// entry notes an entry.
+// entry adds an entry to the index.
 func (g *groupIndex) entry(index uint64, offset uint32, bytes int64) {
 	g.bytes += uint64(bytes)
 	if n := len(g.events); n > 0 {
@@ -75,7 +74,7 @@ func (g *groupIndex) entry(index uint64, offset uint32, bytes int64) {
 	g.events = append(g.events, e)
 }
 
-// span notes that of the entries first to last only those are left that follow.
+// span starts a span. Of the entries in [first, last], only those added next have survived compaction.
 func (g *groupIndex) span(first, last uint64) {
 	g.events = append(g.events, event{kind: kindSpan, first: first, last: last})
 }
@@ -100,7 +99,7 @@ func (e *event) search(index uint64) (int, bool) {
 	return slices.BinarySearchFunc(e.pairs, index, func(p pair, index uint64) int { return cmp.Compare(p.index, index) })
 }
 
-// control notes a truncate, release or drop.
+// control adds a truncate, release or drop to the index.
 func (g *groupIndex) control(k kind, index uint64) {
 	switch k {
 	case kindDrop:
@@ -124,7 +123,7 @@ func (g *groupIndex) control(k kind, index uint64) {
 	g.events = append(g.events, event{kind: k, first: index})
 }
 
-// cut takes off what is at index and behind; something before it is left.
+// cut removes the entries at index and above. The event must start before index.
 func (e *event) cut(index uint64) {
 	e.last = index - 1
 	if e.kind == kindEntry {
@@ -156,7 +155,7 @@ func (x index) find(group, index uint64) (e event, next uint64, ok bool) {
 	return event{}, 0, false
 }
 
-// content is how many entries of a group the segment holds, void ones among them, and their bytes.
+// content returns the number and total size of a group's entries in the segment, including void ones.
 func (x index) content(group uint64) (entries, bytes uint64) {
 	g := x[group]
 	if g == nil {
@@ -168,8 +167,8 @@ func (x index) content(group uint64) (entries, bytes uint64) {
 	return entries + uint64(g.ingested.count), g.bytes
 }
 
-// places returns where the event's entries from index on are, up to n of them and below next. Of a
-// sealed segment they are read from f.
+// places returns the locations of up to n of the event's entries in [index, next). For a sealed segment it reads them
+// from f.
 func (e *event) places(f File, seed uint32, index, next uint64, n int) ([]pair, error) {
 	if e.kind == kindEntry {
 		return e.runPlaces(f, index, next, n)
@@ -218,7 +217,7 @@ func (e *event) pairPlaces(f File, seed uint32, index, next uint64, n int) ([]pa
 		return pairs
 	}
 	blocks := (int(e.count) + pairBlock - 1) / pairBlock
-	first := sort.Search(blocks, func(i int) bool { // the first block that begins behind index
+	first := sort.Search(blocks, func(i int) bool { // the first block that starts after index
 		p := block(i*pairBlock, 1)
 		return failed != nil || p[0].index > index
 	})
@@ -236,7 +235,7 @@ func (e *event) pairPlaces(f File, seed uint32, index, next uint64, n int) ([]pa
 	return places, failed
 }
 
-// readPairs reads up to count pairs from place at on.
+// readPairs reads up to count pairs, skipping the first at pairs.
 func (e *event) readPairs(f File, seed uint32, at, count int) ([]pair, error) {
 	b := make([]byte, pairBytes*min(count, int(e.count)-at))
 	if err := readWritten(f, b, int64(e.section)+pairBytes*int64(at)); err != nil {
@@ -253,8 +252,8 @@ func (e *event) readPairs(f File, seed uint32, at, count int) ([]pair, error) {
 	return pairs, nil
 }
 
-// appendPair writes a pair such that damage to it is found: one that is missing means that its
-// entry was compacted.
+// appendPair appends a pair with a checksum. Corruption must be detected, because a missing pair means that its entry
+// was compacted.
 func appendPair(b []byte, p pair, seed uint32) []byte {
 	at := len(b)
 	b = binary.LittleEndian.AppendUint64(b, p.index)

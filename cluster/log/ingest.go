@@ -106,7 +106,7 @@ type ingestBuffer struct {
 }
 
 const (
-	ingestBatchBytes   = 1 << 20 // written at once
+	ingestBatchBytes   = 1 << 20 // bytes per write
 	ingestBatchEntries = 1024
 )
 
@@ -170,12 +170,10 @@ func (g *Group) storeIngestedLocked() error {
 	return g.log.submit(r)
 }
 
-// Appended returns how many bytes the group's entries had on disk that were stored since Open,
-// without those that were ingested.
+// Appended returns the on-disk size of the entries that the group has stored since Open, excluding ingested bodies.
 func (g *Group) Appended() uint64 { return g.appended.Load() }
 
-// Bytes returns about how many bytes on disk the entries first to last have, those that are
-// compacted not counted.
+// Bytes estimates the on-disk size of the entries in [first, last], excluding those that compaction has removed.
 func (g *Group) Bytes(first, last uint64) int64 {
 	g.mu.RLock()
 	defer g.mu.RUnlock()

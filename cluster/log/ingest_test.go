@@ -33,18 +33,18 @@ func wantBody(t testing.TB, g *log.Group, e *raft.Log) {
 	}
 }
 
-// A group that was empty gets bodies with a snapshot and goes on behind it.
+// An empty group ingests the bodies of a snapshot, and its log continues after the snapshot.
 func TestAdoptedBodiesAreReleasedEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		cfg := small
-		cfg.CacheBytes = 1 // all is read from disk
+		cfg.CacheBytes = 1 // force every read to the disk
 		l := start(t, disk, dir, cfg)
 		g := l.Group(1)
 		live := newLiveSet()
 		bodies := entries(1, 3, 400, 2, 900)
 		adopt(t, g, bodies...)
-		g.SetLive(live) // of the state before the snapshot
+		g.SetLive(live) // the state before the snapshot
 		wantLog(t, l.Log, 1, nil)
 		time.Sleep(time.Minute)
 		check := func() {
@@ -103,14 +103,14 @@ func TestAdoptedBodiesAreReleasedEntries(t *testing.T) {
 	})
 }
 
-// Entries that were never committed stand where a snapshot has others.
+// The log has uncommitted entries at indexes for which a snapshot brings different bodies.
 func TestAnAdoptedBodyComesBeforeAnUncommittedEntry(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
 	own := entries(1, 1, 100, 2, 100)
 	store(t, l.Log, 1, own)
 	committed := entries(1, 90, 95, 3, 100)
-	adopt(t, l.Group(1), append(entries(1, 1, 10, 2, 5), committed...)...) // of what is there, a part
+	adopt(t, l.Group(1), append(entries(1, 1, 10, 2, 5), committed...)...) // includes partial copies of entries that the log already has
 	for range 2 {
 		wantLog(t, l.Log, 1, own)
 		for _, e := range own[:89] {
@@ -146,7 +146,7 @@ func TestAdoptedIsDurableWhenSynced(t *testing.T) {
 			bodies := entries(1, 10, 60, 2, 3000)
 			adopt(t, l.Group(1), bodies...)
 			next := disk.Crash()
-			l.end() // the disk is gone: there is no good end
+			l.end() // an error is expected after the crash
 			l = start(t, next, dir, small)
 			for _, e := range bodies {
 				wantBody(t, l.Group(1), e)
@@ -156,8 +156,8 @@ func TestAdoptedIsDurableWhenSynced(t *testing.T) {
 	}
 }
 
-// What Raft has deleted with an uncommitted end counts as released, whatever the state knows of it:
-// bodies that come for those indexes stay until Raft goes on.
+// When Raft deletes a log with an uncommitted tail, the tail counts as released although the state has not reached it.
+// Bodies ingested for those indexes must stay until Raft appends again.
 func TestAdoptedBodiesStayUntilRaftGoesOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := start(t, memfs.New(1), dir, small)
@@ -181,7 +181,7 @@ func TestAdoptedBodiesStayUntilRaftGoesOn(t *testing.T) {
 		}
 		churn(1)
 		wantBody(t, l.Group(1), body)
-		live.set(98, 0) // restored
+		live.set(98, 0) // the state is restored
 		store(t, l.Log, 1, entries(1, 101, 101, 3, 100))
 		churn(301)
 		wantBody(t, l.Group(1), body)
@@ -194,7 +194,8 @@ func TestAdoptedBodiesStayUntilRaftGoesOn(t *testing.T) {
 	})
 }
 
-// A replica that was being filled begins the group's next life: what came of the snapshot is not what it stores from then on.
+// A replica is force-recovered in the middle of a snapshot transfer. The bodies that it ingested must not shadow the
+// entries that it stores in the new recovery epoch.
 func TestAnEntryOfALaterLifeIsItsOwnBody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := start(t, memfs.New(1), dir, small)

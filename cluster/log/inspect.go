@@ -7,40 +7,40 @@ import (
 	"slices"
 )
 
-// Report is what Inspect found in a folder.
+// Report is the result of Inspect.
 type Report struct {
 	Segments []SegmentReport
 	Groups   []GroupReport
-	Removed  []string // files that the next start removes: others stand for them, or they are unfinished
+	Removed  []string // replaced or unfinished files, which the next start removes
 	Damage   []string // what is corrupt or missing
 }
 
-// SegmentReport is one file.
+// SegmentReport describes one segment file.
 type SegmentReport struct {
 	Name           string
-	First, Through uint64 // the segments that it stands for
-	Generation     uint32 // how often its content was rewritten; 0: as it was appended
+	First, Through uint64 // the range of segments that it replaces
+	Generation     uint32 // number of times that its content was compacted
 	Bytes          int64
 	Sealed         bool // it has a footer
-	Torn           bool // a torn tail, which the next start cuts, stands behind its records
+	Torn           bool // its records are followed by a torn tail, which the next start removes
 	Ranges         []RangeReport
 }
 
-// RangeReport is what a segment has of a group, or what a record says of it.
+// RangeReport describes a range of a group's entries in a segment, or a control record.
 type RangeReport struct {
 	Group       uint64
 	Kind        string // entries, span, adopted, truncate, release, drop
 	First, Last uint64
-	Count       uint32 // of entries that are here
+	Count       uint32 // number of entries present
 }
 
-// GroupReport is what replaying all segments leads to.
+// GroupReport is the state of a group after all segments are replayed.
 type GroupReport struct {
 	ID             uint64
-	Released, Last uint64 // Raft sees the entries between
+	Released, Last uint64 // Raft sees the entries in (Released, Last]
 	Kept           uint64 // released entries that are there, as far as footers tell: live ones, and others not compacted yet
-	Bytes          uint64 // of all its entries in all segments, void ones among them
-	Adopted        uint64 // bodies of snapshots
+	Bytes          uint64 // size of its entries in all segments, including void ones
+	Adopted        uint64 // number of bodies ingested from snapshots
 	Corrupt        string
 }
 
@@ -50,13 +50,15 @@ func (k kind) String() string {
 
 var errNoLog = errors.New("no log segments found in this directory")
 
-// Inspect explains a folder without changing anything in it, and without its lock: while a node
-// runs on it, files may vanish, be cut down or written to again, and what is being written may look torn.
-// With verify it reads every entry; else it reads what Open reads. An error means that the folder cannot be explained at all; damage is in the report.
+// Inspect describes a log directory without changing or locking it. If a node is running on it, files may be removed,
+// truncated or reused meanwhile, and a write in progress may look torn.
+//
+// With verify, Inspect reads every entry. Otherwise it reads as much as Open. Corruption is listed in the report. An
+// error means that the directory could not be inspected at all.
 func Inspect(fs FS, dir string, verify bool) (*Report, error) {
 	l := &Log{fs: fs, dir: dir, cfg: Config{}.withDefaults(), files: newFiles(fs, 16), groups: map[uint64]*Group{},
 		recent: newCache(0), ahead: newCache(0), compactWake: make(chan struct{}, 1)}
-	defer l.files.close() // only read from
+	defer l.files.close() // read-only use
 	names, err := fs.ReadDir(dir)
 	if err != nil {
 		return nil, fmt.Errorf("read log directory: %w", err)
@@ -104,7 +106,7 @@ func (r *Report) addCorruption(format string, args ...any) {
 	r.Damage = append(r.Damage, fmt.Sprintf(format, args...))
 }
 
-// replay does what recovery does, without writing.
+// replay performs recovery without writing.
 func (r *Report) replay(l *Log, all []found) {
 	next := uint64(1)
 	for i, f := range all {
@@ -149,7 +151,7 @@ func rangeReport(group uint64, e *event) RangeReport {
 	return RangeReport{Group: group, Kind: e.kind.String(), First: e.first, Last: max(e.first, e.last), Count: e.count}
 }
 
-// groups reports what replaying has led to.
+// groups adds the replayed state of each group to the report.
 func (r *Report) groups(l *Log) {
 	for _, g := range l.allGroups() {
 		out := GroupReport{ID: g.id, Released: g.released, Last: g.last}
@@ -186,10 +188,10 @@ func (r *Report) groups(l *Log) {
 	}
 }
 
-// verify reads all entries of a segment. What was made void later is not looked at.
+// verify reads all entries of a segment, except those that were voided later.
 func (r *Report) verify(l *Log, f found) error {
 	if f.scan != nil {
-		return nil // it was read as a whole
+		return nil // the scan has already read every record
 	}
 	file, err := l.files.acquire(f.seg)
 	if err != nil {

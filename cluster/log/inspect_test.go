@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
-// compacted is a stopped disk with rewritten segments, others and adopted bodies.
+// compacted returns the disk of a stopped log that has compacted segments, ordinary segments and ingested bodies.
 func compacted(t *testing.T) *memfs.FS {
 	t.Helper()
 	disk := memfs.New(1)
@@ -50,7 +50,7 @@ func TestInspectExplainsAFolder(t *testing.T) {
 			t.Fatalf("%+v", r)
 		}
 		first := r.Segments[0]
-		if first.First != 1 || first.Generation == 0 || !first.Sealed { // how many it stands for is a matter of time
+		if first.First != 1 || first.Generation == 0 || !first.Sealed { // the number of segments that it replaces depends on timing
 			t.Fatalf("%+v", first)
 		}
 		if !slices.ContainsFunc(r.Segments, func(s log.SegmentReport) bool { return s.Through > s.First }) {
@@ -103,7 +103,7 @@ func TestInspectFindsDamage(t *testing.T) {
 	})
 }
 
-// The real disk is only read, whatever its files' modes say.
+// Inspect only reads the real disk, whatever the file permissions allow.
 func TestInspectWritesNothing(t *testing.T) {
 	folder := t.TempDir() + "/log"
 	l := start(t, log.OSFS(), folder, small)

@@ -1,21 +1,21 @@
 package log
 
-// Live tells what is still needed of a group's released entries.
+// Live reports which of a group's released entries are still needed.
 type Live interface {
-	// LiveEntries calls yield for each entry of [first, last] that has a live message, ascending,
-	// with the live ordinals, ascending, nil for all; yield must not keep them, and ends the call with false.
-	// What is not live now must never be live again, in this state or in one that has applied as
-	// much. It is asked from one goroutine of the log for one group at a time and must not block
-	// long; it must not call the log.
+	// LiveEntries calls yield, in ascending order, for each entry in [first, last] that has a live message. ordinals
+	// lists the live messages in ascending order, and nil means all. yield must not retain the slice, and returns false
+	// to stop.
+	//
+	// A dead message must never become live again, in this state or in any that has applied as many entries. The log
+	// calls LiveEntries from one goroutine, for one group at a time. It must not block for long or call the log.
 	LiveEntries(first, last uint64, yield func(index uint64, ordinals []uint32) bool)
 }
 
-// SetLive says whom to ask what is still needed of the group. Nothing of the group is compacted
-// before. It belongs behind the restoring of the newest snapshot.
+// SetLive sets the group's source of liveness. The group's data is not compacted until then. Call it after the newest
+// snapshot has been restored.
 //
-// A state that was restored from a snapshot counts messages as live that entries behind the
-// snapshot settle. Their bodies may be gone: it must have applied what it had applied before
-// until all that it counts as live can be read.
+// A restored state considers messages live that later entries settle, and their bodies may already be compacted. All
+// its live messages are readable only once it has reapplied every entry that it had applied before.
 func (g *Group) SetLive(live Live) {
 	g.mu.Lock()
 	g.live = live

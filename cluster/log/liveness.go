@@ -16,44 +16,44 @@ const (
 	queryMaxOrdinals = 16 << 10
 	queryMaxEntries  = 4 << 10
 
-	// sweepMax is how many live entries a pass asks for in segments that were counted before; the
-	// next pass goes on where it ended. Those of which Raft has released something are always counted.
+	// sweepMax limits the live entries that one pass recounts in previously counted segments. The next pass resumes
+	// where it stopped. Segments with newly released entries are always counted.
 	sweepMax = 64 << 10
 
 	measuresMax = 64 // segments measured in one pass
-	samplesMax  = 16 // entries of a group in a segment that are thinned to see what it would save
+	samplesMax  = 16 // entries per group and segment that are thinned to estimate the savings
 )
 
 // liveness is what the compactor knows about the live data in a segment that is no longer written to.
 type liveness struct {
 	known bool
-	need  int64 // bytes that are needed, about
-	live  count // when that was measured
+	need  int64 // estimated live bytes
+	live  count // the count when need was measured
 
 	counted bool
-	last    count     // when it was counted last
-	fell    time.Time // when less was needed than before
+	last    count     // the most recent count
+	fell    time.Time // when the live data last shrank
 }
 
-// count is how much of a segment is needed, without its sizes.
+// count measures the live data of a segment in entries and messages, not bytes.
 type count struct {
-	entries  uint64 // with live messages
-	ordinals uint64 // of those
+	entries  uint64 // entries with live messages
+	ordinals uint64 // live messages in those entries
 	kept     uint64 // entries that Raft needs
-	used     bool   // a group has something in it, needed or not
+	used     bool   // some group has data in the segment, live or not
 	pinned   bool   // holds data of a group whose liveness cannot be computed now, or that a Hold protects
 }
 
-// total is a sum that goes down with whatever is needed no more.
+// total returns a sum that decreases whenever data dies.
 func (c count) total() uint64 { return c.entries + c.ordinals + c.kept }
 
-// fewer says that so much went since c that measuring again is worth it.
+// fewer reports whether the count has dropped enough, from c to now, to justify a new measurement.
 func (c count) fewer(now count) bool {
 	was, is := c.total(), now.total()
 	return is < was-was/16 || now.entries+now.kept < c.entries+c.kept-(c.entries+c.kept)/16
 }
 
-// view is what a group was at a moment.
+// view is a point-in-time copy of a group's state.
 type view struct {
 	bounds
 	group    *Group
@@ -90,7 +90,7 @@ func (v *view) visitLive(first, last uint64, visit func(index uint64, ordinals [
 	}
 }
 
-// counts are of segments in which any group has something.
+// counts has an element for each segment that holds data of any group.
 type counts map[*segment]*count
 
 func (cs counts) of(s *segment) *count {
@@ -117,13 +117,13 @@ func (v *view) outline(cs counts) {
 	}
 }
 
-// count adds the entries with live messages in the segments that are asked for.
+// count adds the group's live entries to cs, for the segments in asked.
 func (v *view) count(cs counts, asked map[*segment]bool) {
 	if v.pinned {
 		return
 	}
 	for i := 0; i < len(v.extents); {
-		j := i // extents of segments that are asked for, which follow each other
+		j := i // find a run of consecutive extents whose segments are in asked
 		for j < len(v.extents) && asked[v.extents[j].seg] && v.extents[j].first <= v.released {
 			j++
 		}
@@ -139,7 +139,7 @@ func (v *view) count(cs counts, asked map[*segment]bool) {
 	}
 }
 
-// countLive adds the live entries of extents, which ascend.
+// countLive adds the live entries of extents, which must be in ascending order.
 func (v *view) countLive(cs counts, extents []extent) {
 	at := 0
 	v.visitLive(extents[0].first, min(v.released, extents[len(extents)-1].last), func(index uint64, ordinals []uint32) {
@@ -163,8 +163,8 @@ type survivor struct {
 	ordinals []uint32 // of its live messages, unless keepAll is set
 }
 
-// catalog returns where all entries of a group are in a segment that nothing is written to any
-// more: void ones among them, those of one event override those of an earlier one.
+// catalog returns the locations of a group's entries, including void ones, in a segment that is no longer written to.
+// Entries of a later event override those of an earlier one.
 func (s *segment) catalog(f File, group uint64) (own, ingested []pair, err error) {
 	s.mu.RLock()
 	var events []event
@@ -200,7 +200,7 @@ func (s *segment) catalog(f File, group uint64) (own, ingested []pair, err error
 	return own, ingested, nil
 }
 
-// all returns where all entries of the event are.
+// all returns the locations of all entries of the event.
 func (e *event) all(f File, seed uint32) ([]pair, error) {
 	if e.kind != kindEntry && e.pairs == nil {
 		return e.readPairs(f, seed, 0, int(e.count))
@@ -222,8 +222,8 @@ func within(pairs []pair, first, last uint64) []pair {
 
 var errPinned = errors.New("cannot determine yet which log entries are still needed")
 
-// survivors returns what must stay of a group's entries in the segments, by index; the ingested
-// bodies behind the others. files are the segments' files.
+// survivors returns the group's entries in segs that compaction must keep, sorted by index, with the ingested bodies
+// last. files[i] is the file of segs[i].
 func (v *view) survivors(segs []*segment, files []File) ([]survivor, error) {
 	var own, bodies []survivor
 	for i, s := range segs {
@@ -308,7 +308,7 @@ func (v *view) filterLive(candidates []survivor) []survivor {
 	return kept
 }
 
-// measure finds out how many bytes of a segment are needed.
+// measure estimates the live bytes of a segment.
 func (r *compactor) measure(s *segment) (int64, error) {
 	f, err := r.l.files.acquire(s)
 	if err != nil {
@@ -385,7 +385,7 @@ func (r *compactor) sample(f File, g *Group, live []survivor) (float64, error) {
 	return float64(after) / float64(before), nil
 }
 
-// read reads a survivor. When it cannot be read, its group is corrupt.
+// read reads a survivor. A failed read marks its group corrupt.
 func (r *compactor) read(f File, g *Group, c *survivor) (raft.Log, error) {
 	p := location{group: g, index: c.index, seg: c.seg, ingested: c.ingested}
 	e, err := r.try(f, p, c.offset)
@@ -395,7 +395,7 @@ func (r *compactor) read(f File, g *Group, c *survivor) (raft.Log, error) {
 	return e, nil
 }
 
-// try reads the entry of p at offset. That it cannot be read has no consequences.
+// try reads the entry of p at offset. A failed read does not mark the group corrupt.
 func (r *compactor) try(f File, p location, offset uint32) (raft.Log, error) {
 	p.seg.mu.RLock()
 	limit := p.seg.end

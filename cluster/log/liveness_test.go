@@ -2,7 +2,7 @@ package log
 
 import "testing"
 
-// A pass counts what is new, and of the rest no more than a bounded part, in turn.
+// A pass counts all new segments, and a bounded number of the others in rotation.
 func TestPassesCountInTurn(t *testing.T) {
 	const size = 12
 	var segments []*segment
@@ -15,7 +15,7 @@ func TestPassesCountInTurn(t *testing.T) {
 	r := &compactor{}
 	seen := map[*segment]int{}
 	for range 4 {
-		asked := r.selectForCount(segments, counts{segments[7]: {kept: 4}}) // of which something was released
+		asked := r.selectForCount(segments, counts{segments[7]: {kept: 4}}) // segment 7 has newly released entries
 		if len(asked) > 6 || !asked[segments[5]] || !asked[segments[7]] {
 			t.Fatalf("%d segments", len(asked))
 		}

@@ -15,12 +15,12 @@ import (
 	"github.com/warrenmq/warren/cluster/log/stall"
 )
 
-// Config of a log. The zero value has the defaults.
+// Config configures a Log. Zero fields select the defaults.
 type Config struct {
-	SegmentBytes   int64         // preallocated a segment; 32 MiB
-	CacheBytes     int64         // recent entries held in memory, and what was read ahead; 48 MiB
-	ReadAheadBytes int           // read at once when a group is read in order; 1 MiB
-	OpenFiles      int           // sealed segments held open for reading; 128
+	SegmentBytes   int64         // preallocated size of a segment; default 32 MiB
+	CacheBytes     int64         // memory for recent and read-ahead entries; default 48 MiB
+	ReadAheadBytes int           // read size for sequential readers; default 1 MiB
+	OpenFiles      int           // sealed segments kept open for reading; default 128
 	StallTimeout   time.Duration // a write or sync that takes longer ends Run; 60 s
 	ReclaimBytes   int64         // approximate bytes per second that compaction reads and writes; 64 MiB
 	ScrubBytes     int64         // approximate bytes per second that the scrubber reads; 4 MiB; negative: off
@@ -30,8 +30,8 @@ type Config struct {
 	// read, under the same ordinals. Without Thin, compaction keeps or removes entire entries.
 	Thin func(payload []byte, ordinals []uint32) []byte
 
-	// OnCorrupt is called once when reading finds that a group's entries are corrupt. It must
-	// not block. What Open has found is in Corrupt.
+	// OnCorrupt is called once when a read finds that a group is corrupt. It must not block. Corruption that Open finds
+	// is reported by Log.Corrupt instead.
 	OnCorrupt func(group uint64, err error)
 
 	// Spare reports whether a group can do without this node's replica while it resynchronizes. If it cannot,
@@ -78,7 +78,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Validate reports the first setting that cannot work.
+// Validate reports the first invalid setting.
 func (c Config) Validate() error {
 	c = c.withDefaults()
 	switch {
@@ -99,13 +99,13 @@ func (c Config) Validate() error {
 }
 
 var (
-	// ErrStopped says that the log does not run any more.
+	// ErrStopped means that the log is no longer running.
 	ErrStopped = errors.New("log has stopped")
-	// ErrStalled says that the disk has not answered in time. The process must stop.
+	// ErrStalled means that a disk operation timed out. The process must stop.
 	ErrStalled = errors.New("disk is not responding")
-	// ErrNoSpace says that an entry was not stored because the disk is full. The log goes on.
+	// ErrNoSpace means that an entry was not stored because the disk is full. The log keeps running.
 	ErrNoSpace = errors.New("no space for a new log segment")
-	// ErrOrder says that entries do not follow the group's last one.
+	// ErrOrder means that the entries do not directly follow the group's last entry.
 	ErrOrder = errors.New("entries out of order")
 )
 
@@ -122,33 +122,33 @@ type Log struct {
 
 	repairing sync.Mutex // held while corruption is examined or overwritten; taken before all other locks
 
-	recent *cache // what was stored
-	ahead  *cache // what was read from disk
+	recent *cache // recently stored entries
+	ahead  *cache // entries read from disk
 
 	mu           sync.Mutex
 	groups       map[uint64]*Group
 	segments     []*segment
 	unattributed error      // corruption that cannot be attributed to a group
-	queue        []*request // for the writer
+	queue        []*request // requests waiting for the writer
 	free         []*request
-	buffers      [][]byte // for reading ahead
-	err          error    // why it ended
+	buffers      [][]byte // pool of read-ahead buffers
+	err          error    // why the log stopped
 
-	wake        chan struct{} // one token: the queue is not empty
+	wake        chan struct{} // signals that the queue is not empty
 	ended       chan struct{} // closed when err is set
 	offers      chan offer    // from the preallocator: the next segment
 	sealing     chan *segment // to the preallocator: segments that the writer has left
 	used        chan used     // to the preallocator: files of removed segments
 	compactWake chan struct{} // one token: there may be something to compact
 	running     atomic.Bool
-	warned      atomic.Int64 // when it was said last that descriptors are missing
+	warned      atomic.Int64 // time of the last warning about file descriptors
 
 	start recovered // where the writer and the preallocator begin
 	fresh bool
 }
 
-// Open takes the folder's lock and recovers what is in it. Groups whose entries are corrupt are
-// in Corrupt; an error means that nothing can be used: ErrLocked, ErrNewer, or the disk's own.
+// Open locks the directory and recovers the log in it. Corrupt groups are reported by Log.Corrupt. An error means that
+// the whole log is unusable: ErrLocked, ErrNewer or an I/O error.
 func Open(fs FS, dir string, cfg Config) (*Log, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("log configuration: %w", err)
@@ -188,11 +188,11 @@ func Open(fs FS, dir string, cfg Config) (*Log, error) {
 	return l, nil
 }
 
-// Fresh tells whether there was no segment when the folder was opened: nobody has ever used this log.
+// Fresh reports whether the log has never been used, that is, whether Open found no segment.
 func (l *Log) Fresh() bool { return l.fresh }
 
-// Close ends all calls with ErrStopped, closes the files and gives the lock back. Run must have
-// returned; after a stall all of that is left to the process's end, which needs no disk.
+// Close fails all calls with ErrStopped, closes the files and releases the lock. Run must have returned. After a stall,
+// Close does not touch the disk and leaves the files and the lock to the process exit.
 func (l *Log) Close() error {
 	l.end(ErrStopped)
 	if errors.Is(l.err, ErrStalled) {
@@ -201,8 +201,8 @@ func (l *Log) Close() error {
 	return errors.Join(l.files.close(), l.lock.Close())
 }
 
-// Group returns the log of one group, which is empty when it has stored nothing. While the log is
-// Damaged, an unknown group is corrupt until DropGroup: all it had may be lost.
+// Group returns the log of one group, which is empty if the group has stored nothing. While the log is Damaged, an
+// unknown group is corrupt until DropGroup, because all its entries may have been lost.
 func (l *Log) Group(id uint64) *Group {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -223,7 +223,7 @@ func (l *Log) groupLocked(id uint64) *Group {
 	return g
 }
 
-// Groups returns the groups that have something in the log, in order.
+// Groups returns the sorted IDs of the groups that have data in the log.
 func (l *Log) Groups() []uint64 {
 	return slices.Collect(func(yield func(uint64) bool) {
 		for _, g := range l.allGroups() {
@@ -245,8 +245,7 @@ func (l *Log) allGroups() []*Group {
 	})
 }
 
-// Corrupt returns the groups whose entries are corrupt, with what was found. They refuse
-// everything until DropGroup.
+// Corrupt returns the corrupt groups with their errors. All operations on such a group fail until DropGroup.
 func (l *Log) Corrupt() map[uint64]error {
 	corrupt := map[uint64]error{}
 	for _, g := range l.allGroups() {
@@ -265,15 +264,14 @@ func (l *Log) Damaged() error {
 	return l.unattributed
 }
 
-// DropGroup makes everything of a group void, durably, and its corruption with it. The group may
-// be used again and is empty.
+// DropGroup durably voids all data of a group and clears its corruption. The group is then empty and can be reused.
 func (l *Log) DropGroup(id uint64) error {
 	r := l.request(l.Group(id))
 	r.kind = requestDrop
 	return l.submit(r)
 }
 
-// submit hands a request to the writer and waits for its answer.
+// submit queues a request for the writer and waits for the result.
 func (l *Log) submit(r *request) error {
 	l.mu.Lock()
 	if err := l.err; err != nil {
@@ -290,14 +288,14 @@ func (l *Log) submit(r *request) error {
 	case err := <-r.done:
 		l.recycle(r)
 		return err
-	case <-l.ended: // the writer may hang with r in its hands: r is not used again
+	case <-l.ended: // a hung writer may still hold r, so r is not recycled
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		return l.err
 	}
 }
 
-// end lets every caller go with err; the first call counts.
+// end fails all waiting and future calls with err. Only the first call has an effect.
 func (l *Log) end(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

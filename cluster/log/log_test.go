@@ -34,7 +34,7 @@ func TestEntriesSurviveARestart(t *testing.T) {
 				wantLog(t, l.Log, g, es)
 			}
 			l.mustEnd(t)
-			for range 2 { // the second time what was unsealed is sealed
+			for range 2 { // in the second round, the unsealed segments have been sealed
 				l = start(t, fs.fs, fs.dir, small)
 				for g, es := range want {
 					wantLog(t, l.Log, g, es)
@@ -87,13 +87,13 @@ func TestRangesAreDeleted(t *testing.T) {
 	del(200, 300)
 	del(5, 4)
 	check(a[20:])
-	del(1, 70) // all: a snapshot was installed
+	del(1, 70) // the whole log, as after installing a snapshot
 	check(nil)
 	c := entries(7, 201, 210, 3, 500)
-	store(t, l.Log, 7, c) // behind the snapshot
+	store(t, l.Log, 7, c) // continues after the snapshot
 	check(c)
 	del(201, 210)
-	d := entries(7, 190, 195, 4, 500) // all was a conflict
+	d := entries(7, 190, 195, 4, 500) // the whole log conflicted
 	store(t, l.Log, 7, d)
 	check(d)
 	if p, _, err := l.Group(7).Payload(201); err != raft.ErrLogNotFound {

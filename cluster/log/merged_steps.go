@@ -5,7 +5,7 @@ import "slices"
 // step is one record that a compacted segment keeps for a group: a span, release, truncate or drop.
 type step struct {
 	kind        kind
-	first, last uint64 // last: of a span
+	first, last uint64 // last is set only for a span
 }
 
 // mergedSteps are a group's spans and control records from consecutive segments, without those that cancel out.
@@ -25,8 +25,8 @@ func (p *mergedSteps) add(e event) {
 	}
 }
 
-// tail returns the last step, and the span that it concerns: itself, or the one that it has released
-// a part of. Such a release says the same behind what follows.
+// tail returns the last step and its span: the step itself, or the preceding span if the step releases a part of it.
+// Such a release keeps its meaning when the span is extended.
 func (p mergedSteps) tail() (last, span *step) {
 	n := len(p)
 	if n == 0 {
@@ -52,7 +52,7 @@ func (p *mergedSteps) span(first, last uint64) {
 
 func (p *mergedSteps) release(index uint64) {
 	if last, _ := p.tail(); last != nil && last.kind == kindRelease {
-		last.first = max(last.first, index) // head may have brought forward what is released only later
+		last.first = max(last.first, index) // head may have moved a later release forward
 		return
 	}
 	*p = append(*p, step{kind: kindRelease, first: index})
@@ -63,7 +63,7 @@ func (p *mergedSteps) truncate(index uint64) {
 		last, s := p.tail()
 		switch {
 		case last == nil:
-		case last.kind == kindDrop: // there is nothing
+		case last.kind == kindDrop: // nothing is left to truncate
 			return
 		case last.kind == kindTruncate:
 			last.first = min(last.first, index)
@@ -74,7 +74,7 @@ func (p *mergedSteps) truncate(index uint64) {
 		case index > s.first:
 			s.last = index - 1
 			return
-		default: // all of the span is void
+		default: // the whole span is void
 			at := len(*p) - 1
 			if s != last {
 				at--
@@ -87,8 +87,8 @@ func (p *mergedSteps) truncate(index uint64) {
 	}
 }
 
-// head takes off what says nothing when nothing is replayed before it, and makes released spans,
-// up to the first entry that is left, a release.
+// head simplifies the steps at the front of the log. It removes leading drops and truncates, which have no effect
+// there, and turns the released spans before the first surviving entry into one release.
 func (p *mergedSteps) head(released, firstLeft uint64) {
 	for len(*p) > 0 && ((*p)[0].kind == kindDrop || (*p)[0].kind == kindTruncate) {
 		*p = (*p)[1:]
@@ -115,7 +115,7 @@ func (p *mergedSteps) head(released, firstLeft uint64) {
 	}
 }
 
-// survivors returns those of ascending ones that belong to step i: a later step may take over.
+// survivors returns the elements of the sorted slice all that belong to step i and that no later step truncates.
 func (p mergedSteps) survivors(i int, all []survivor) []survivor {
 	s := p[i]
 	last := s.last

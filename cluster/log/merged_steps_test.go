@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// history is what a group does: events as records say them, valid ones only.
+// history returns a random valid sequence of events for one group.
 func history(rng *rand.Rand, n int) []event {
 	var events []event
 	var b bounds
@@ -23,7 +23,7 @@ func history(rng *rand.Rand, n int) []event {
 		switch empty := b.released == b.last; rng.IntN(8) {
 		case 0:
 			add(kindDrop, 0, 0)
-		case 1, 2: // Raft needs less, or nothing
+		case 1, 2: // Raft releases some or all entries
 			if !empty {
 				add(kindRelease, b.released+1+rng.Uint64N(b.last-b.released), 0)
 			}
@@ -33,7 +33,7 @@ func history(rng *rand.Rand, n int) []event {
 			} else if b.last > 0 && rng.IntN(2) == 0 {
 				add(kindTruncate, 1+rng.Uint64N(b.last), 0)
 			}
-		case 4: // behind a snapshot
+		case 4: // continue after a snapshot
 			if empty {
 				add(kindRelease, b.last+1+rng.Uint64N(5), 0)
 			}
@@ -44,7 +44,7 @@ func history(rng *rand.Rand, n int) []event {
 	return events
 }
 
-// replica is what replaying leads to: the entries that count and by which part they came.
+// replica is the result of a replay: the valid entries, and the part of the history that each came from.
 type replica struct {
 	bounds
 	from map[uint64]string
@@ -81,7 +81,7 @@ func (r *replica) all(part string, events []event) error {
 
 func checkProgram(seed uint64) error {
 	rng := rand.New(rand.NewPCG(seed, 7))
-	before := rng.IntN(12) * rng.IntN(2) // none: the segments are the log's first
+	before := rng.IntN(12) * rng.IntN(2) // 0 puts the segments at the front of the log
 	events := history(rng, before+rng.IntN(30))
 	before = min(before, len(events))
 	to := before + rng.IntN(len(events)-before+1)
@@ -108,7 +108,7 @@ func checkProgram(seed uint64) error {
 		}
 		return p
 	}
-	once := before + rng.IntN(to-before+1)*rng.IntN(2) // what has been rewritten before, alone
+	once := before + rng.IntN(to-before+1)*rng.IntN(2) // the end of the part that was already compacted separately
 	var parts []event
 	for _, s := range rewrite(events[before:once]) {
 		parts = append(parts, event{kind: s.kind, first: s.first, last: s.last})
@@ -126,7 +126,7 @@ func checkProgram(seed uint64) error {
 	if err := done.all("2", events[to:]); err != nil {
 		return fmt.Errorf("%v of %v: %w", p, events[before:to], err)
 	}
-	if before == 0 { // what is not left may be forgotten
+	if before == 0 { // at the front, entries that did not survive may be forgotten
 		for i, part := range raw.from {
 			if part == "1" && i < left && i <= raw.released {
 				delete(raw.from, i)
@@ -160,7 +160,7 @@ func FuzzProgram(f *testing.F) {
 
 func TestProgramsStayShort(t *testing.T) {
 	var p mergedSteps
-	for i := range uint64(10_000) { // years of it
+	for i := range uint64(10_000) { // years of compactions
 		p.add(event{kind: kindEntry, first: i*100 + 1, last: i*100 + 100})
 		p.add(event{kind: kindRelease, first: i*100 + 50})
 	}

@@ -2,14 +2,14 @@ package log
 
 import "encoding/binary"
 
-// offsetBlock is how many offsets are gone through at most to reach one.
+// offsetBlock is the number of offsets per block, and so the most that a lookup has to decode.
 const offsetBlock = 64
 
-// offsetUnit is what offsets are multiples of; see align.
+// offsetUnit is the alignment of offsets; see align.
 const offsetUnit = 8
 
-// offsets say where the entries of a run begin: the first of each block, and how many units it is from one to
-// the next, as varints. The segment that is written to may have a million small entries.
+// offsets stores the file offsets of a run's entries compactly, because the active segment may hold a million small
+// entries. Each block has its first offset, followed by varint deltas in multiples of offsetUnit.
 type offsets struct {
 	count  int
 	last   uint32
@@ -17,7 +17,7 @@ type offsets struct {
 	steps  []byte
 }
 
-// offsetsFrom is where a block begins: its first offset, and the steps to the others.
+// offsetsFrom describes a block: its first offset, and the position of its deltas.
 type offsetsFrom struct{ offset, steps uint32 }
 
 func (o *offsets) add(offset uint32) {
@@ -30,7 +30,7 @@ func (o *offsets) add(offset uint32) {
 	o.count++
 }
 
-// each calls do with count offsets from place at on.
+// each calls do for count offsets, skipping the first at offsets.
 func (o *offsets) each(at, count int, do func(offset uint32)) {
 	var offset uint32
 	var steps []byte

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Offsets are what was added and not cut off, from every place on.
+// After any sequence of additions and cuts, the offsets read back correctly from every position.
 func TestOffsets(t *testing.T) {
 	const seed = 1
 	rng := rand.New(rand.NewPCG(seed, 0))
@@ -40,7 +40,7 @@ func TestOffsets(t *testing.T) {
 	}
 }
 
-// BenchmarkIndexEntry notes the entries of one group in a segment of small ones.
+// BenchmarkIndexEntry indexes a segment full of one group's small entries.
 func BenchmarkIndexEntry(b *testing.B) {
 	const count = 500_000
 	b.ReportAllocs()

@@ -15,7 +15,7 @@ import (
 // OSFS returns the real disk.
 func OSFS() FS { return osFS{} }
 
-// ReadOnlyFS returns the real disk for Inspect: nothing can be changed through it.
+// ReadOnlyFS returns a read-only view of the real disk, for Inspect.
 func ReadOnlyFS() FS { return readOnlyFS{} }
 
 type readOnlyFS struct{ osFS }
@@ -91,7 +91,7 @@ func (osFS) Lock(name string) (io.Closer, error) {
 	return f, nil
 }
 
-// osFile knows its descriptor, so that no call of it allocates.
+// osFile caches its file descriptor, so that its methods do not allocate.
 type osFile struct {
 	*os.File
 	fd int
@@ -114,8 +114,8 @@ func (f *osFile) extend(size int64) error {
 	return f.Truncate(size)
 }
 
-// Reserve gives a file that others write, a database's, blocks of the disk for all that it has
-// grown to, and for size bytes at least: so much of it can be written when the disk is full.
+// Reserve allocates disk blocks for a file that other code writes, such as a database. It covers the whole file, and at
+// least size bytes. That range stays writable when the disk is full.
 func Reserve(name string, size int64) (err error) {
 	f, err := openFile(name, os.O_RDWR)
 	if err != nil {

@@ -30,7 +30,7 @@ func (f *osFile) WriteV(bufs [][]byte, off int64) error {
 		if n == 0 {
 			continue
 		}
-		// A short write, as of a signal: the rest of the buffer it ended in goes by itself.
+		// The write was short, for example because of a signal. Write the rest of the current buffer separately.
 		if _, err := f.WriteAt(bufs[0][n:], off); err != nil {
 			return err
 		}
@@ -46,7 +46,7 @@ func (f *osFile) Allocate(size int64) error {
 		switch {
 		case errors.Is(err, unix.EINTR):
 			continue
-		case errors.Is(err, unix.EOPNOTSUPP): // a file system without it: the size alone
+		case errors.Is(err, unix.EOPNOTSUPP): // no fallocate on this file system: only set the size
 			return f.extend(size)
 		}
 		return err

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	sealingMax = 16              // segments that wait to be sealed before the writer waits
-	spaceRetry = 1 * time.Second // between attempts to make a segment on a full disk
+	sealingMax = 16              // the writer blocks when this many segments are waiting to be sealed
+	spaceRetry = 1 * time.Second // retry interval for creating a segment on a full disk
 )
 
 // preallocator creates the next segment before the writer needs it, and seals the segments that the writer has
@@ -24,8 +24,8 @@ type preallocator struct {
 	l     *Log
 	pulse *watchdog.Pulse
 	next  uint64     // number of the next segment
-	spare *segment   // from before this start, to be offered first
-	queue []*segment // to be sealed; kept while the disk is full, or descriptors are missing
+	spare *segment   // an empty segment found by Open, which is offered first
+	queue []*segment // segments to seal; they wait while disk space or descriptors are lacking
 }
 
 // offer is the next segment for the writer, or why there is none.
@@ -34,7 +34,7 @@ type offer struct {
 	err error
 }
 
-// run works until ctx ends. Its error is fatal.
+// run creates and seals segments until ctx is canceled. Any error is fatal.
 func (k *preallocator) run(ctx context.Context) error {
 	retry := time.NewTicker(spaceRetry)
 	defer retry.Stop()
@@ -65,7 +65,8 @@ func (k *preallocator) run(ctx context.Context) error {
 	return err
 }
 
-// make makes a segment to offer; only a full disk is an offer's error. A descriptor is waited for.
+// make creates the next segment. Only a full disk is reported in the offer. It waits for a file descriptor if
+// necessary.
 func (k *preallocator) make(ctx context.Context) (offer, error) {
 	seg := k.spare
 	k.spare = nil
@@ -119,7 +120,7 @@ func (k *preallocator) create(number uint64) (*segment, error) {
 	return s, nil
 }
 
-// sealAll seals what is queued; what does not fit on the disk, or cannot be opened now, stays queued.
+// sealAll seals the queued segments. A segment stays queued if the disk is full or its file cannot be opened now.
 func (k *preallocator) sealAll() error {
 	for len(k.queue) > 0 {
 		err := k.seal(k.queue[0])
@@ -139,8 +140,8 @@ func (k *preallocator) sealAll() error {
 	return nil
 }
 
-// seal writes the footer of a segment whose records are all synced. Each step is synced before the
-// next: the trailer stands for the footer, and the cut for the trailer.
+// seal writes the footer of a segment whose records are all synced. Each step is synced before the next, so a trailer
+// implies a complete footer, and a truncated file implies a complete trailer.
 func (k *preallocator) seal(s *segment) error {
 	f, err := k.l.files.acquire(s)
 	if err != nil {
@@ -199,7 +200,7 @@ func (x index) dropOffsets() {
 	}
 }
 
-// spaceError makes the disk's word for being full ErrNoSpace.
+// spaceError wraps the operating system's disk-full errors in ErrNoSpace.
 func spaceError(err error) error {
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return fmt.Errorf("%w: %w", ErrNoSpace, err)

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	firstRead    = 4 << 10 // a head and a small body at once
+	firstRead    = 4 << 10 // enough for a head and a small body
 	aheadEntries = 256
 
 	readBuffersMax = 16
@@ -28,7 +28,7 @@ var (
 	errPair      = fmt.Errorf("checksum mismatch in segment footer: %w", ErrCorrupt)
 )
 
-// fetch returns an entry from memory or from disk, of which it may have been read ahead.
+// fetch returns an entry from the cache of recent entries, the read-ahead cache or the disk.
 func (l *Log) fetch(p location) (e raft.Log, fromDisk bool, err error) {
 	key := cacheKey{p.group.id, p.index, p.ingested}
 	if e, ok := l.recent.get(key); ok {
@@ -45,7 +45,7 @@ func (l *Log) fetch(p location) (e raft.Log, fromDisk bool, err error) {
 	e, err = l.read(p, inOrder)
 	l.activity.reads.End()
 	switch {
-	case err == raft.ErrLogNotFound, err == errCompacted, err == errGone: // Raft compares the first
+	case err == raft.ErrLogNotFound, err == errCompacted, err == errGone: // not wrapped: Raft compares ErrLogNotFound with ==
 		return raft.Log{}, false, err
 	case err != nil:
 		return raft.Log{}, false, fmt.Errorf("group %d entry %d: %w", p.group.id, p.index, err)
@@ -53,7 +53,7 @@ func (l *Log) fetch(p location) (e raft.Log, fromDisk bool, err error) {
 	return e, true, nil
 }
 
-// read reads an entry from disk and, for a reader in order, those that follow.
+// read reads an entry from disk. For a sequential reader it also reads ahead.
 func (l *Log) read(p location, inOrder bool) (raft.Log, error) {
 	n, window := 1, firstRead
 	if inOrder && p.index < p.last {
@@ -110,8 +110,8 @@ func readWritten(f File, b []byte, off int64) error {
 	return err
 }
 
-// readStart fills b with the record at off and what follows; with its head alone where that fails:
-// the damage may be another's.
+// readStart fills b from offset off. If that fails, it reads only the record's head, because the bad sector may belong
+// to another record.
 func readStart(f File, b []byte, off int64) ([]byte, error) {
 	if err := readFull(f, b, off); err == nil {
 		return b, nil
@@ -120,7 +120,7 @@ func readStart(f File, b []byte, off int64) ([]byte, error) {
 	return b, readWritten(f, b, off)
 }
 
-// keep puts what was read into memory, unless a truncate may have made it void meanwhile.
+// keep caches entries that were read, unless a concurrent truncate may have voided them.
 func (g *Group) keep(p location, logs []*raft.Log) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -129,18 +129,18 @@ func (g *Group) keep(p location, logs []*raft.Log) {
 	}
 }
 
-// places returns where up to n entries from p on are, at least p's, and the bound for their ends.
+// places returns the locations of 1 to n entries, starting with p, and the offset by which all records end.
 func (s *segment) places(f File, p location, n int) ([]pair, int64, error) {
 	s.mu.RLock()
 	limit, sealed := s.end, s.sealed
 	e, next, ok := s.event(p)
 	var places []pair
 	var err error
-	if ok && !sealed { // in memory, and growing
+	if ok && !sealed { // the offsets are in memory and may still grow
 		places, err = e.places(nil, s.seed, p.index, next, n)
 	}
 	s.mu.RUnlock()
-	if !ok { // made void since it was looked up
+	if !ok { // voided since the lookup
 		return nil, 0, raft.ErrLogNotFound
 	}
 	if sealed {
@@ -155,7 +155,7 @@ func (s *segment) places(f File, p location, n int) ([]pair, int64, error) {
 	return places, limit, nil
 }
 
-// event returns what holds the entry of p; s.mu is held.
+// event returns the event that contains the entry of p. The caller holds s.mu.
 func (s *segment) event(p location) (e event, next uint64, ok bool) {
 	if !p.ingested {
 		return s.index.find(p.group.id, p.index)
@@ -173,7 +173,7 @@ func checkOffset(offset uint32, limit int64) error {
 	return nil
 }
 
-// entry returns the entry of p, of which b holds the beginning; the rest is read from f, if that is given.
+// entry decodes the entry of p, whose first bytes are in b. It reads the rest from f, unless f is nil.
 func (s *segment) entry(f File, b []byte, offset int64, p location, limit int64) (raft.Log, error) {
 	return s.entryInto(nil, f, b, offset, p, limit)
 }
@@ -255,7 +255,7 @@ func (l *Log) reportBackgroundCorruption(p location, err error) error {
 	return err
 }
 
-// buffer returns n bytes for reading.
+// buffer returns a read buffer of n bytes.
 func (l *Log) buffer(n int) []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -13,7 +13,7 @@ const (
 	headBytes  = 56
 	blockBytes = 4096 // a segment's header block; records follow it
 
-	// Bounds of one StoreLogs call: a record's place is a 32-bit offset.
+	// Limits for one StoreLogs call. They exist because record offsets have 32 bits.
 	maxBodyBytes    = 1 << 30
 	maxRequestBytes = 2 << 30
 )
@@ -36,13 +36,13 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
-// seeded is a checksum that starts from another.
+// seeded returns the checksum of b, continuing from seed.
 func seeded(seed uint32, b []byte) uint32 { return crc32.Update(seed, castagnoli, b) }
 
-// align rounds up to where a record may begin.
+// align rounds n up to the next record boundary.
 func align(n int64) int64 { return (n + 7) &^ 7 }
 
-// head is what stands before a record's body.
+// head is the fixed-size header of a record.
 type head struct {
 	bodyBytes  uint32
 	bodyCRC    uint32
@@ -56,10 +56,10 @@ type head struct {
 	appendedAt int64
 }
 
-// size is what the record takes in its segment.
+// size returns the record's size on disk, including padding.
 func (h *head) size() int64 { return align(headBytes + int64(h.bodyBytes)) }
 
-// put writes all but synced and checksum, which stamp adds.
+// put encodes all fields except synced and the checksum, which stamp adds.
 func (h *head) put(b []byte) {
 	le := binary.LittleEndian
 	_ = b[headBytes-1]
@@ -73,22 +73,22 @@ func (h *head) put(b []byte) {
 	le.PutUint64(b[48:], uint64(h.appendedAt))
 }
 
-// stamp completes a head for the segment and the write that it goes out with.
+// stamp completes an encoded head with the synced offset and the checksum, which is seeded for the segment.
 func stamp(b []byte, seed uint32, synced int64) {
 	binary.LittleEndian.PutUint32(b[12:], uint32(synced))
 	binary.LittleEndian.PutUint32(b, headCRC(b, seed))
 }
 
-// headCRC is never zero, so that zeros are never a record.
+// headCRC never returns zero, so that zeroed space never looks like a record.
 func headCRC(b []byte, seed uint32) uint32 {
 	return max(1, crc32.Update(seed, castagnoli, b[4:headBytes]))
 }
 
-// parseHead reads a head and reports whether it is one of the segment with this seed.
+// parseHead decodes a head and reports whether it is valid for the segment with this seed.
 func parseHead(b []byte, seed uint32) (head, bool) {
 	le := binary.LittleEndian
 	if len(b) < headBytes || kind(b[16]) < kindEntry || kind(b[16]) > kindIngested || b[18] != 0 || b[19] != 0 {
-		return head{}, false // as most bytes that are none, without their sum
+		return head{}, false // rejects most garbage without computing a checksum
 	}
 	sum := le.Uint32(b)
 	if sum == 0 || sum != headCRC(b, seed) {
@@ -112,7 +112,7 @@ func parseHead(b []byte, seed uint32) (head, bool) {
 	return h, true
 }
 
-// entry makes a Raft entry of a head and its body, which the entry keeps.
+// entry builds a Raft entry from the head and its body. The entry retains body.
 func (h *head) entry(body []byte) raft.Log {
 	e := raft.Log{
 		Index: h.index, Term: h.term, Type: raft.LogType(h.logType),

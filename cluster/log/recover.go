@@ -9,11 +9,11 @@ import (
 // recovered is where the writer and the preallocator begin.
 type recovered struct {
 	tail  *segment   // the last segment with records
-	end   int64      // of its records
-	open  bool       // it can be written to
+	end   int64      // offset at which the records of tail end
+	open  bool       // tail can be appended to
 	next  uint64     // number for a new segment
-	spare *segment   // an empty one
-	seal  []*segment // left by the writer and not yet sealed
+	spare *segment   // an empty preallocated segment
+	seal  []*segment // finished segments that still need sealing
 }
 
 func (r *recovered) initialize(w *writer, k *preallocator) {
@@ -24,7 +24,7 @@ func (r *recovered) initialize(w *writer, k *preallocator) {
 	}
 }
 
-// recover reads the folder and brings groups and tail up to it.
+// recover reads the directory and rebuilds the state of the groups and of the tail.
 func (l *Log) recover() error {
 	all, err := l.find()
 	if err != nil {
@@ -92,7 +92,7 @@ func (g *Group) checkComplete() {
 	}
 }
 
-// spares takes off the segments at the end that hold nothing: one is kept, made clean.
+// spares removes the empty segments from the end of all. It zeroes one and keeps it as the spare.
 func (l *Log) spares(all []found) ([]found, error) {
 	var stray bool
 	for len(all) > 0 {
@@ -120,7 +120,7 @@ func (l *Log) spares(all []found) ([]found, error) {
 	return all, nil
 }
 
-// settle decides what of an unsealed segment counts, and makes that durable.
+// settle decides which records of an unsealed segment are valid, and makes that decision durable.
 func (l *Log) settle(all []found, i int) error {
 	seg, sc := all[i].seg, all[i].scan
 	isTail := i == len(all)-1
@@ -150,8 +150,8 @@ func (l *Log) settle(all []found, i int) error {
 	return nil
 }
 
-// precedes takes in what the next segment's first record says: where the records ended that count.
-// What cannot be read behind that is nobody's.
+// precedes applies the next segment's begin record, which says where the valid records of f end. Unreadable pages after
+// that offset affect no group.
 func (f *found) precedes(next *found) {
 	if next.prev == f.seg.number {
 		f.scan.synced = max(f.scan.synced, int64(min(next.prevEnd, maxFileBytes)))
@@ -159,10 +159,10 @@ func (f *found) precedes(next *found) {
 	}
 }
 
-// settleTail makes durable what counts, wipes what does not, and makes the tail ready for the
-// writer. A corrupt one stays as it is, and the writer begins another, which says up to where this one
-// may have had records; so does one that cannot be read everywhere: to write there could fail, or hide
-// the damage.
+// settleTail syncs the valid records of the last segment, zeroes the rest, and prepares it for the writer.
+//
+// A corrupt segment is left unchanged. The writer starts a new one, whose begin record says how far this one may have
+// had records. The same applies to a segment with unreadable pages, where a write could fail or hide the corruption.
 func (l *Log) settleTail(seg *segment, sc *scan, proven int64) error {
 	for _, part := range sc.readable(proven, sc.end) {
 		if err := l.rewrite(seg, part.from, part.to); err != nil {
@@ -191,15 +191,15 @@ func (l *Log) settleTail(seg *segment, sc *scan, proven int64) error {
 	return nil
 }
 
-// rewrite writes again what may have been only in the page cache, such as after a sync that failed,
-// and syncs.
+// rewrite writes a range again and syncs it. The data may have been only in the page cache, for example after a failed
+// sync.
 func (l *Log) rewrite(seg *segment, from, to int64) error {
 	return l.walk(seg, from, to, func(f File, b []byte, at int64) error {
 		return f.WriteV([][]byte{b}, at)
 	})
 }
 
-// clean makes the file zero from end on, and syncs it.
+// clean zeroes the file from offset end onward, and syncs it.
 func (l *Log) clean(seg *segment, end int64) error {
 	zeros := make([]byte, min(scanWindow, max(0, seg.size-end)))
 	return l.walk(seg, end, seg.size, func(f File, b []byte, at int64) error {
@@ -210,7 +210,7 @@ func (l *Log) clean(seg *segment, end int64) error {
 	})
 }
 
-// walk calls do for stretches of a file one after another, and syncs.
+// walk calls do for consecutive chunks of [from, to), and then syncs the file.
 func (l *Log) walk(seg *segment, from, to int64, do func(f File, b []byte, at int64) error) error {
 	f, err := l.files.acquire(seg)
 	if err != nil {
@@ -233,7 +233,7 @@ func (l *Log) walk(seg *segment, from, to int64, do func(f File, b []byte, at in
 	return nil
 }
 
-// replay applies what a segment holds to the groups.
+// replay applies a segment's records to the groups.
 func (l *Log) replay(f found) {
 	l.addSegment(f.seg)
 	if f.scan == nil {
@@ -264,7 +264,7 @@ func (l *Log) replay(f found) {
 				f.seg.index.group(it.group).ingest(it.index, uint32(it.at), it.size)
 			} else if n := len(g.extents); n > 0 && g.extents[n-1].span && g.extents[n-1].seg == f.seg && it.index <= g.extents[n-1].last {
 				f.seg.index.group(it.group).entry(it.index, uint32(it.at), it.size)
-				continue // what is left of a span
+				continue // a surviving entry of a span
 			} else {
 				f.seg.index.group(it.group).entry(it.index, uint32(it.at), it.size)
 			}
@@ -285,10 +285,10 @@ func (l *Log) replay(f found) {
 	}
 }
 
-// replay applies an event. A run that does not follow the last entry means that some are lost.
+// replay applies an event. A run that does not directly follow the last entry means that entries are lost.
 func (g *Group) replay(seg *segment, k kind, first, last uint64) {
 	if g.possibleLoss != nil && !g.used() && !(k == kindDrop || (first == 1 && (k == kindEntry || k == kindSpan || k == kindTruncate))) {
-		g.markCorrupt(g.possibleLoss) // its beginning may have been there
+		g.markCorrupt(g.possibleLoss) // the group's first entries may have been in the lost data
 	}
 	if k == kindDrop {
 		g.possibleLoss = nil

@@ -7,12 +7,12 @@ import (
 )
 
 const (
-	// directBytes is the size from which a body is written from where it lies; a smaller one is
-	// copied behind its head, which costs less than one more buffer of a gathered write.
+	// directBytes is the smallest body that is written without copying. A smaller body is copied after its head, which
+	// is cheaper than another buffer in the vectored write.
 	directBytes = 4 << 10
 	// keptBytes is the largest buffer that a recycled request keeps.
 	keptBytes = 1 << 20
-	keptMax   = 64 // recycled requests
+	keptMax   = 64 // maximum number of recycled requests
 )
 
 type requestKind uint8
@@ -24,26 +24,26 @@ const (
 	requestIngest
 )
 
-// request is what a caller wants from the writer. The caller makes it ready, checksums included;
-// the writer stamps the heads and writes.
+// request is an operation for the writer. The caller encodes it and computes the body checksums. The writer stamps the
+// heads and writes it.
 type request struct {
 	kind     requestKind
 	group    *Group
-	min, max uint64 // delete
+	min, max uint64 // the range to delete
 
 	logs   []*raft.Log
-	frames []frame // one an entry
+	frames []frame // one per entry
 	buf    []byte  // heads, extensions, small bodies and padding
-	bytes  int64   // all records
+	bytes  int64   // total size of the records
 	done   chan error
 }
 
-// frame is a record of a request: buf[head:cut], then direct, then on in buf.
+// frame is one record of a request. It consists of buf[head:cut], then direct, then the following bytes of buf.
 type frame struct {
 	head, cut int
 	direct    []byte
 	bytes     int64
-	offset    uint32 // in the segment, given by the writer
+	offset    uint32 // offset in the segment, set by the writer
 }
 
 // request returns an empty request.

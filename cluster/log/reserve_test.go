@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// What a database has grown to without blocks of its own gets them, and what is in it stays.
+// Reserve allocates blocks for the sparse parts of a file and preserves its content.
 func TestReserveGivesAFileItsBlocks(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "db")
 	if err := os.WriteFile(name, []byte("what was there"), 0o600); err != nil {

@@ -8,28 +8,28 @@ import (
 	"time"
 )
 
-// Files of removed segments become new ones, with all that is in them: where a file system has nothing to
-// note about the space, a sync takes half the time, and none has to wait while the disk is told what is free
-// (mount option discard).
+// The files of removed segments are reused for new segments, without being erased. A sync takes half as long when the
+// file system has no allocation metadata to update. It also does not have to wait for freed blocks to be trimmed (mount
+// option discard).
 const (
-	usedMax    = 2               // files that are kept for it
-	usedFor    = 5 * time.Second // after that they are given back
-	usedSuffix = ".used"         // behind the segment's name
+	usedMax    = 2               // maximum number of files kept for reuse
+	usedFor    = 5 * time.Second // how long a file is kept before it is deleted
+	usedSuffix = ".used"         // appended to the segment's name
 )
 
-// used is the file of a removed segment that nobody reads any more.
+// used is the file of a removed segment that has no readers left.
 type used struct {
 	name  string
 	since time.Time
 }
 
-// unfinished tells whether a file is no segment, or not yet: Open removes it.
+// unfinished reports whether name is a temporary or retired file, which Open removes.
 func unfinished(name string) bool {
 	return name == spareName || name == compactionName || strings.HasSuffix(name, usedSuffix)
 }
 
-// remove removes the files of segments that were rewritten, or keeps them for new ones. Should the
-// machine crash before that is durable, the next start does it.
+// remove deletes the files of compacted segments, or keeps them for reuse. If the machine crashes before that is
+// durable, the next start deletes them.
 func (r *compactor) remove(segs []*segment, files []File) error {
 	l := r.l
 	var kept []used
@@ -53,21 +53,21 @@ func (r *compactor) remove(segs []*segment, files []File) error {
 	if len(kept)+len(large) == 0 {
 		return nil
 	}
-	if err := r.syncNames(); err != nil { // a name must not come back with half a file, or another's
+	if err := r.syncNames(); err != nil { // after a crash, an old name must not point to a truncated or reused file
 		return fmt.Errorf("remove segments: %w", err)
 	}
 	for _, u := range kept {
-		l.used <- u // has room: nobody else sends
+		l.used <- u // cannot block: there is capacity, and no other sender
 	}
 	for _, i := range large {
-		if l.files.alone(segs[i]) { // else its last reader's close frees all of it
+		if l.files.alone(segs[i]) { // otherwise the last reader's Close frees it all at once
 			r.shrink(files[i], segs[i].name, segs[i].size)
 		}
 	}
 	return nil
 }
 
-// reusable tells whether a segment's file has about the size of a new one, and no damage that is known.
+// reusable reports whether a segment's file is about the size of a new one and has no known corruption.
 func (r *compactor) reusable(s *segment) bool {
 	segment := r.l.cfg.SegmentBytes
 	return s.size >= segment/2 && s.size <= segment+r.shrinkStep() && s.sealed && !s.lost && !s.faulty.Load()
@@ -93,7 +93,7 @@ func (r *compactor) removeExpired() error {
 
 func (r *compactor) discard(name string) error {
 	f, err := r.l.fs.Open(name)
-	if err != nil { // for want of a descriptor: it is freed at once
+	if err != nil { // no descriptor available: the file is freed in one step
 		return r.l.fs.Remove(name)
 	}
 	size, err := f.Size()
@@ -103,11 +103,11 @@ func (r *compactor) discard(name string) error {
 	return errors.Join(err, f.Close())
 }
 
-// shrinkStep is how much of a removed file is given back at once: of a whole segment a disk may take tens of
-// milliseconds to take note.
+// shrinkStep returns how many bytes of a removed file are freed at a time. Freeing a whole segment can block a disk for
+// tens of milliseconds.
 func (r *compactor) shrinkStep() int64 { return min(4<<20, r.l.cfg.SegmentBytes/16) }
 
-// shrink cuts a removed file down step by step. Where that fails, it is freed when it is closed.
+// shrink truncates a removed file in steps. If that fails, the rest is freed when the file is closed.
 func (r *compactor) shrink(f File, name string, size int64) {
 	step := r.shrinkStep()
 	for size -= step; size > 0 && r.pace.ctx.Err() == nil; size -= step {
@@ -136,7 +136,7 @@ func (k *preallocator) nextFile(size int64) (name string, f File, err error) {
 			}
 			f.Close() // nothing in it is needed
 		}
-		if err := fs.Remove(u.name); err != nil { // whatever is wrong with it, a new one may do
+		if err := fs.Remove(u.name); err != nil { // whatever the problem with this file, a new one may work
 			return "", nil, err
 		}
 	default:

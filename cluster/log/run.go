@@ -10,30 +10,30 @@ import (
 )
 
 const (
-	// cacheAge is how long at least an entry that was written stays in memory, if there is room. Followers and
-	// consumers that keep up have had it by then; a trickle of small entries would fill the cache for nobody.
+	// cacheAge is the minimum time that a written entry stays cached, space permitting. Followers and consumers that
+	// keep up have read it by then. Without aging, a trickle of small entries would fill the cache for no benefit.
 	cacheAge = 10 * time.Second
-	// cacheRest is how long at least nothing is read ahead until what was is let go.
+	// cacheRest is how long the read-ahead cache must be idle before it is emptied.
 	cacheRest = 30 * time.Second
 )
 
-// EmptyCaches lets go of all that is on disk anyway.
+// EmptyCaches frees all cached entries and pooled buffers.
 func (l *Log) EmptyCaches() {
 	l.recent.empty()
 	l.ahead.empty()
 	l.dropBuffers()
 }
 
-// dropBuffers lets go of the memory of reads and requests that are done. Under load it is soon made again.
+// dropBuffers frees the pooled read buffers and requests. Under load the pools soon refill.
 func (l *Log) dropBuffers() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.buffers, l.free = nil, nil
 }
 
-// Run writes what is appended until ctx ends, and returns nil then. Any other error means that
-// nobody knows what the disk holds: every caller has it, and the process must stop. When the disk
-// does not answer, Run returns ErrStalled and leaves the goroutine behind that waits for it.
+// Run writes appended entries until ctx is canceled, and then returns nil. An error means that the state of the disk is
+// unknown. All callers get that error, and the process must stop. If the disk hangs, Run returns ErrStalled and
+// abandons the blocked goroutine.
 func (l *Log) Run(ctx context.Context) error {
 	if l.running.Swap(true) {
 		return errors.New("log is already running")
@@ -51,7 +51,7 @@ func (l *Log) run(ctx context.Context) error {
 	c := &compactor{l: l, pulse: &watchdog.Pulse{}}
 	l.start.initialize(w, k)
 	s := &scrubber{l: l, pulse: &watchdog.Pulse{}}
-	ended := make(chan error, 4) // one each, though nobody listens any more
+	ended := make(chan error, 4) // one slot per goroutine, so that none blocks after Run has returned
 	work := func(what string, run func(context.Context) error) {
 		go func() {
 			err := run(ctx)

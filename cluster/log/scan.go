@@ -14,28 +14,27 @@ import (
 
 const scanWindow = 1 << 20
 
-// scan is what the records of one segment say, before it is known up to where
-// they were synced.
+// scan is the result of reading a segment's records, before it is known how far they were synced.
 type scan struct {
 	items  []item
-	synced int64 // highest that a whole record names
-	end    int64 // behind the last record
-	stray  bool  // something of this segment stands behind end
-	short  bool  // the file has lost its end
+	synced int64 // highest synced offset in any intact record
+	end    int64 // offset after the last record
+	stray  bool  // parts of this segment's records lie after end
+	short  bool  // the file is truncated
 
 	unread []int64 // pages that the disk cannot read, ascending
-	blind  int64   // below it some of them may have held anybody's records, which may have been synced
+	blind  int64   // below this offset, unreadable pages may have held synced records of any group
 }
 
-// item is a record, or bytes that are none.
+// item is a record, or a range of bytes that is not a valid record.
 type item struct {
 	at, size int64
 	kind     kind
 	group    uint64
 	index    uint64
-	last     uint64 // span
+	last     uint64 // last index of a span
 	state    itemState
-	unread   bool // its body, or some of it: it may have been synced, wherever it stands
+	unread   bool // part of the body is unreadable; the record may have been synced, whatever its offset
 }
 
 type itemState uint8
@@ -43,7 +42,7 @@ type itemState uint8
 const (
 	intact  itemState = iota
 	badBody           // the head can be trusted
-	noHead            // nobody knows what stood here
+	noHead            // the content is unknown
 )
 
 // scanner reads a segment's file through a window.
@@ -52,7 +51,7 @@ type scanner struct {
 	seed uint32
 	size int64
 	buf  []byte
-	from int64 // where the window stands in the file
+	from int64 // file offset of the window
 
 	unread map[int64]bool // pages that the disk cannot read
 }
@@ -75,7 +74,7 @@ func (s *scanner) window(pos int64, n int) ([]byte, error) {
 	return s.buf[at : at+int64(n)], nil
 }
 
-// fill reads the window; what the disk cannot read is zero in it, and noted.
+// fill reads the window. It zeroes and records unreadable pages.
 func (s *scanner) fill() error {
 	if !s.misses(s.from, s.from+int64(len(s.buf))) {
 		if err := readFull(s.f, s.buf, s.from); !unreadable(err) {
@@ -105,10 +104,10 @@ func (s *scanner) fill() error {
 	return nil
 }
 
-// misses tells whether something in [from, to) is known to be unreadable.
+// misses reports whether any part of [from, to) is known to be unreadable.
 func (s *scanner) misses(from, to int64) bool { return s.missed(from, to) > 0 }
 
-// missed returns where the last page ends of which something in [from, to) is unreadable; 0: none.
+// missed returns the end of the last unreadable page that overlaps [from, to), or 0 if there is none.
 func (s *scanner) missed(from, to int64) (end int64) {
 	for page := range s.unread {
 		if page < to && from < page+blockBytes {
@@ -118,10 +117,10 @@ func (s *scanner) missed(from, to int64) (end int64) {
 	return end
 }
 
-// unreadable says that the disk answers, but has lost what was asked for.
+// unreadable reports whether err means that the disk responds but has lost the data.
 func unreadable(err error) bool { return errors.Is(err, syscall.EIO) }
 
-// record returns the head at pos, and whether head and body are whole.
+// record returns the head at pos, and whether the head and the body are intact.
 func (s *scanner) record(pos int64) (h head, headOK, bodyOK bool, err error) {
 	b, err := s.window(pos, headBytes)
 	if err != nil {
@@ -143,8 +142,8 @@ func (s *scanner) record(pos int64) (h head, headOK, bodyOK bool, err error) {
 	return h, true, sum == h.bodyCRC && !s.misses(pos+headBytes, pos+headBytes+int64(h.bodyBytes)), nil
 }
 
-// next returns where the next whole record at or behind pos begins, or the
-// size of the file; and whether there were heads of others before it, whose bodies are not whole.
+// next returns the offset of the first intact record at or after pos, or the file size if there is none. stray reports
+// whether it skipped valid heads with corrupt bodies.
 func (s *scanner) next(pos int64) (at int64, stray bool, err error) {
 	for ; pos < s.size; pos += 8 {
 		b, err := s.window(pos, headBytes)
@@ -189,7 +188,7 @@ func scanSegment(f File, seed uint32, size int64) (*scan, error) {
 			}
 			out.items = append(out.items, item{at: pos, size: at - pos, state: noHead})
 			pos = at
-		case h.kind == kindFooter: // whole or not: what follows is made from what precedes
+		case h.kind == kindFooter: // intact or not, the footer can be derived from the records before it
 			out.stray = true
 			return out, nil
 		default:
@@ -233,12 +232,11 @@ func (s *scan) add(pos int64, h *head, bodyOK, unread bool) {
 	s.synced = max(s.synced, int64(h.synced))
 }
 
-// bound is below which nothing may be missing: all of it was synced, or may have been.
+// bound returns the offset below which nothing may be missing, because the data was or may have been synced.
 func (s *scan) bound() int64 { return max(s.synced, s.blind) }
 
-// cut drops the torn tail: everything from the first bad item at or above what was synced. One that
-// cannot be read is none: it may be the last that was.
-// It reports whether there was one.
+// cut drops the torn tail and reports whether there was one. The tail starts at the first bad item at or above the
+// synced offset. An unreadable item does not start it, because it may be the last record that was synced.
 func (s *scan) cut() bool {
 	for i, it := range s.items {
 		if it.state != intact && !it.unread && it.at >= s.bound() {
@@ -259,7 +257,7 @@ func (s *scan) corrupt() bool {
 	return s.short || s.end < s.bound()
 }
 
-// stretch is a part of a file.
+// stretch is a byte range of a file.
 type stretch struct{ from, to int64 }
 
 // readable returns the parts of [from, to) that the disk can read; the last one may be empty.
@@ -275,7 +273,7 @@ func (s *scan) readable(from, to int64) (parts []stretch) {
 	return append(parts, stretch{min(from, to), to})
 }
 
-// readFull reads b at off; a file that ends before is an error.
+// readFull fills b from offset off. A short read is an error.
 func readFull(f io.ReaderAt, b []byte, off int64) error {
 	n, err := f.ReadAt(b, off)
 	if n == len(b) {

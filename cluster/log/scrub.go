@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// scrubEvery is how often a segment that nobody may ever ask for is read: disks lose little,
-	// and rather sooner than both other replicas do.
+	// scrubEvery is the interval at which each segment is verified. Corruption is rare, but it must be found before
+	// both other replicas are affected too.
 	scrubEvery = 24 * time.Hour
 	// scrubPollInterval is how often the scrubber checks whether a segment is due.
 	scrubPollInterval = time.Minute
@@ -27,7 +27,7 @@ type scrubber struct {
 	buf   []byte
 }
 
-// run works until ctx ends.
+// run scrubs segments until ctx is canceled.
 func (s *scrubber) run(ctx context.Context) {
 	if s.l.cfg.ScrubBytes < 0 {
 		return
@@ -48,7 +48,7 @@ func (s *scrubber) run(ctx context.Context) {
 	}
 }
 
-// due returns the segment that was not read for longest, if it is time.
+// due returns the least recently verified segment, if it is due.
 func (s *scrubber) due() (next *segment) {
 	s.l.mu.Lock()
 	segments := slices.Clone(s.l.segments)
@@ -65,8 +65,7 @@ func (s *scrubber) due() (next *segment) {
 	return next
 }
 
-// check reads a segment. Where a checksum is wrong, it is looked whose that is, and whether it is
-// needed.
+// check verifies a segment. For a wrong checksum, it determines which group owns the record and whether it is live.
 func (s *scrubber) check(ctx context.Context, seg *segment) {
 	defer func() {
 		seg.mu.Lock()
@@ -126,7 +125,7 @@ func (s *scrubber) isIntact(ctx context.Context, f File, seg *segment) bool {
 // reportBackgroundCorruption.
 func (s *scrubber) examine(f File, seg *segment, g *Group) {
 	if g.check() != nil {
-		return // it is known
+		return // the corruption is already known
 	}
 	v := g.view()
 	needed, err := v.survivors([]*segment{seg}, []File{f})

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// A flipped bit is found though nobody reads the entry, and where nothing is needed it harms nobody.
+// The scrubber finds a flipped bit in an entry that is never read. A flipped bit in dead data affects no group.
 func TestDamageIsFoundBeforeItIsNeeded(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
@@ -41,7 +41,7 @@ func TestDamageIsFoundBeforeItIsNeeded(t *testing.T) {
 				cfg.Spare = func(uint64) bool { return tc.spare }
 				l := start(t, w.disk, dir, cfg)
 				live := newLiveSet()
-				for i := range uint64(149) { // but for one entry, nothing is reclaimed
+				for i := range uint64(149) { // all entries but one stay live
 					if i+1 != 9 || tc.needed {
 						live.set(i+1, 0)
 					}
@@ -73,7 +73,7 @@ func TestDamageIsFoundBeforeItIsNeeded(t *testing.T) {
 	}
 }
 
-// A segment is read once a day, no faster than it may be.
+// A segment is scrubbed once a day, within the rate limit.
 func TestScrubbingIsSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := writeGroups(t, 1500, 700)

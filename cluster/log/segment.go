@@ -18,33 +18,33 @@ const (
 	segmentSuffix  = ".seg"
 	spareName      = "spare.tmp"
 	lockName       = "LOCK"
-	headerCopy     = 2048 // where the header stands again
+	headerCopy     = 2048 // offset of the second copy of the header
 	headerBytes    = 48
 	compactionName = "rewrite.tmp"
 	minSegment     = 64 << 10
 	maxSegment     = 1 << 30
 	maxFileBytes   = 1<<32 - 1 // offsets have 32 bits
-	directoryGuess = 16 << 10  // read with the trailer at once
+	directoryGuess = 16 << 10  // bytes read with the trailer, which usually include the directory
 )
 
 var segmentMagic = []byte("WARRENLG")
 
-// ErrNewer says that a newer version of Warren has written the folder.
+// ErrNewer means that a newer version of Warren has written the directory.
 var ErrNewer = errors.New("log directory was written by a newer version")
 
 // ErrCorrupt says that entries which were once on disk are corrupt or gone.
 var ErrCorrupt = errors.New("log is corrupt")
 
-// segment is one file of the log. What is not guarded is set before it is shared.
+// segment is one file of the log. Fields without a lock are set before the segment is shared.
 type segment struct {
 	number     uint64
-	through    uint64 // the last segment that it stands for
-	generation uint32 // how often its oldest content was rewritten; 0: written by the writer
+	through    uint64 // the last segment that it replaces
+	generation uint32 // number of times that its oldest content was compacted
 
 	nonce uint64
-	seed  uint32 // checksum of number and nonce; heads start from it
+	seed  uint32 // checksum of number and nonce; seeds the checksums of the heads
 	name  string
-	// allocated is the size that the file was made with.
+	// allocated is the initial size of the file.
 	allocated int64
 	recycled  bool // its file held another segment, so its blocks were written before
 
@@ -53,17 +53,17 @@ type segment struct {
 
 	mu        sync.RWMutex
 	index     index
-	end       int64     // no record ends behind it
-	size      int64     // of the file
+	end       int64     // no record extends beyond this offset
+	size      int64     // file size
 	sealed    bool      // nothing is written to it any more
-	checked   time.Time // when all of it was read or written last; zero: not since Open
+	checked   time.Time // when it was last fully read or written; zero if not since Open
 	corruptAt time.Time // when corruption was last found that its group had to tolerate
 	liveness  liveness
 
-	faulty atomic.Bool // damage was met in it: the file is not used again
+	faulty atomic.Bool // corruption was found, so the file is not reused
 
 	handle *handle // guarded by files.mu
-	gone   bool    // guarded by files.mu: rewritten, its file is removed
+	gone   bool    // compacted and removed; guarded by files.mu
 }
 
 func newSegment(dir string, number, nonce uint64, allocated int64) *segment {
@@ -94,7 +94,7 @@ func segmentName(number uint64, generation uint32) string {
 	return fmt.Sprintf("%016x-%08x%s", number, generation, segmentSuffix)
 }
 
-// segmentNumber takes a name apart; false when it is none of a segment.
+// segmentNumber parses the file name of a segment. ok is false for any other name.
 func segmentNumber(name string) (number uint64, generation uint32, ok bool) {
 	digits, ok := strings.CutSuffix(name, segmentSuffix)
 	if !ok {
@@ -134,7 +134,7 @@ func (s *segment) headerBlock() []byte {
 	return b
 }
 
-// parseHeaderBlock makes a segment of whichever copy of the header is whole.
+// parseHeaderBlock builds a segment from whichever copy of the header is intact.
 func parseHeaderBlock(dir string, b []byte) (*segment, error) {
 	if len(b) < headerCopy+headerBytes {
 		return nil, fmt.Errorf("invalid segment header: %w", ErrCorrupt)

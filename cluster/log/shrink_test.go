@@ -16,8 +16,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
-// freeing is a disk that notes how much of a segment is left when it frees it: at the last close of a file
-// that was removed.
+// freeing is a file system that records the size of a removed file when it is freed, which is at its last Close.
 type freeing struct {
 	log.FS
 	mu      sync.Mutex
@@ -53,7 +52,7 @@ func (f freeingFile) Close() error {
 	return errors.Join(err, f.File.Close())
 }
 
-// A disk that is told of 64 MiB at once that they are free lets every sync wait meanwhile.
+// Freeing 64 MiB at once would block every sync on the disk meanwhile.
 func TestWhatIsRemovedIsFreedInSteps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &freeing{FS: memfs.New(1), removed: map[string]bool{}}
@@ -75,7 +74,7 @@ func TestWhatIsRemovedIsFreedInSteps(t *testing.T) {
 	})
 }
 
-// What is removed while others are written becomes the next ones. In the end nothing is kept for it.
+// While the log is being written, the files of removed segments are reused. An idle log keeps none of them.
 func TestRemovedSegmentsBecomeNewOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
@@ -95,7 +94,7 @@ func TestRemovedSegmentsBecomeNewOnes(t *testing.T) {
 	})
 }
 
-// Who reads from a segment while it is removed reads on.
+// A read succeeds even if its segment is removed meanwhile.
 func TestWhatIsReadIsNotCutOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l *running

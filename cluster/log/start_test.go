@@ -32,8 +32,7 @@ func (f meteredFile) ReadAt(b []byte, off int64) (int, error) {
 	return f.File.ReadAt(b, off)
 }
 
-// A start reads what stands at the end of each segment, and entries only of the one that was written to: it takes no longer
-// with a long backlog.
+// Open reads the footer of each segment, and entries only from the active one. A long backlog does not slow it down.
 func TestAStartReadsNoBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const segments, size = 40, 256 << 10
@@ -56,7 +55,7 @@ func TestAStartReadsNoBacklog(t *testing.T) {
 	})
 }
 
-// Who reads a backlog in order needs few reads of the disk: what follows comes along.
+// Read-ahead lets a sequential reader get through a backlog with few disk reads.
 func TestABacklogIsReadAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk, backlog := memfs.New(1), entries(1, 1, 800, 1, 1<<10)
@@ -74,7 +73,7 @@ func TestABacklogIsReadAhead(t *testing.T) {
 	})
 }
 
-// A megabyte for reading ahead is not kept where nobody reads.
+// An idle log frees its 1 MiB read-ahead buffers.
 func TestBuffersAreGivenBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := small

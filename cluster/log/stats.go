@@ -6,35 +6,35 @@ import (
 	"time"
 )
 
-// Stats counts since Open.
+// Stats holds the log's statistics since Open.
 type Stats struct {
-	Syncs       uint64 // gathered writes, each synced once
+	Syncs       uint64 // batched writes, each with one sync
 	Entries     uint64
-	Bytes       uint64        // written, with heads
-	CommitP50   time.Duration // time of a write with its sync, within a fifth
+	Bytes       uint64        // bytes written, including record heads
+	CommitP50   time.Duration // median duration of a write and its sync, accurate to 20%
 	CommitP99   time.Duration
-	Commits     Histogram // likewise, of all
+	Commits     Histogram // durations of all writes with their syncs
 	Segments    int
 	CacheBytes  int64
 	CacheHits   uint64
 	CacheMisses uint64
 	Reclaimed   uint64        // segments that compaction deleted or replaced
 	Rewritten   uint64        // bytes written by compaction
-	Reused      uint64        // files of removed segments that became others
+	Reused      uint64        // files of removed segments that were reused
 	Judging     time.Duration // how long the last liveness computation took
 	Scrubbed    uint64        // bytes read by the scrubber
 	Damages     uint64        // records and groups found corrupt, by Open or since
 	Full        bool          // no space for the next segment; the log takes entries until this one is full
 }
 
-// spareSegments are those that Needs counts: the next one, which is made before it is needed, one
-// that space is compacted into, and four for what comes in until those who publish have heard that they wait.
+// spareSegments is the number of segments that Needs counts: the preallocated one, one as the target of a compaction,
+// and four for messages that arrive before publishers are blocked.
 const spareSegments = 6
 
-// Needs is the free disk below which the log may not be able to go on.
+// Needs returns the free disk space below which the log may be unable to continue.
 func (l *Log) Needs() int64 { return spareSegments * l.cfg.SegmentBytes }
 
-// Stats returns the log's figures.
+// Stats returns the log's statistics.
 func (l *Log) Stats() Stats {
 	l.mu.Lock()
 	segments := len(l.segments)
@@ -60,14 +60,14 @@ func (l *Log) Stats() Stats {
 	}
 }
 
-// Usage is what the log has on disk.
+// Usage is the log's disk usage.
 type Usage struct {
-	Segments  int   // files
-	Bytes     int64 // of all files
+	Segments  int   // number of files
+	Bytes     int64 // total size of the files
 	LiveBytes int64 // what is still needed of them, as estimated last; what was not measured counts as needed
 }
 
-// Usage returns what the log has on disk.
+// Usage returns the log's disk usage.
 func (l *Log) Usage() Usage {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// Times counts how long something took, in four classes for each power of two of
-// microseconds. It may be used by many at once, and its zero value has counted nothing.
+// Times is a histogram of durations, with four buckets per power of two of microseconds. It is safe for concurrent use,
+// and its zero value is empty.
 type Times struct {
 	classes [4 * 32]atomic.Uint64
 	sum     atomic.Int64
 }
 
-// Add counts one more.
+// Add records a duration.
 func (t *Times) Add(d time.Duration) {
 	us := uint64(max(4, d.Microseconds()))
 	shift := bits.Len64(us) - 3 // leaves three bits, the first of them set
@@ -22,7 +22,7 @@ func (t *Times) Add(d time.Duration) {
 	t.sum.Add(int64(d))
 }
 
-// Quantile returns the upper bound of the class that holds the q-th part; 0 when nothing was counted.
+// Quantile returns the upper bound of the bucket that contains quantile q, or 0 if the histogram is empty.
 func (t *Times) Quantile(q float64) time.Duration {
 	var total uint64
 	for i := range t.classes {
@@ -39,14 +39,14 @@ func (t *Times) Quantile(q float64) time.Duration {
 	return 0
 }
 
-// Histogram is what Times have counted, as monitoring reads it.
+// Histogram is a snapshot of Times in the form that monitoring systems expect.
 type Histogram struct {
-	Buckets []Bucket // ascending; what took longer than the last is in Count alone
+	Buckets []Bucket // ascending; longer durations appear only in Count
 	Count   uint64
 	Sum     time.Duration
 }
 
-// Bucket counts what took less than a bound, that of smaller buckets included.
+// Bucket is the cumulative count of the durations below a bound.
 type Bucket struct {
 	Below time.Duration
 	Count uint64
@@ -55,7 +55,7 @@ type Bucket struct {
 // The buckets go from 128 µs to 16.8 s, each twice the one before.
 const firstBucket, lastBucket = 4, 21
 
-// Histogram returns what was counted so far.
+// Histogram returns a snapshot of the counts.
 func (t *Times) Histogram() Histogram {
 	h := Histogram{Buckets: make([]Bucket, 0, lastBucket-firstBucket+1), Sum: time.Duration(t.sum.Load())}
 	for i := range t.classes {

@@ -18,7 +18,7 @@ import (
 
 const tailName = dir + "/0000000000000001.seg"
 
-// placeOf returns where the body of an entry begins in the first segment.
+// placeOf returns the offset of an entry's body in the first segment.
 func placeOf(t *testing.T, disk *memfs.FS, e *raft.Log, group uint64, size int) int64 {
 	t.Helper()
 	b, err := disk.Peek(tailName)
@@ -39,8 +39,8 @@ func spoil(t *testing.T, disk *memfs.FS, at int64) {
 	}
 }
 
-// A sector inside of one entry of the segment that is written to costs the entry's group alone, at
-// every start, until it is dropped.
+// An unreadable sector inside one entry of the active segment marks only that entry's group corrupt. It does so at
+// every start, until the group is dropped.
 func TestUnreadableSectorInTheTailCostsItsGroup(t *testing.T) {
 	for _, name := range []string{"in the middle", "in the last record", "in the last record, of which nothing says that it was synced"} {
 		t.Run(name, func(t *testing.T) {
@@ -57,7 +57,7 @@ func TestUnreadableSectorInTheTailCostsItsGroup(t *testing.T) {
 			body := placeOf(t, disk, entry(2, 1, 1, 0), 2, 16<<10)
 			spoil(t, disk, body+6<<10)
 			if strings.Contains(name, "nothing says") {
-				if err := disk.Poke(tailName, make([]byte, 56), body+16<<10); err != nil { // the mark
+				if err := disk.Poke(tailName, make([]byte, 56), body+16<<10); err != nil { // erase the mark record
 					t.Fatal(err)
 				}
 			}
@@ -89,8 +89,8 @@ func TestUnreadableSectorInTheTailCostsItsGroup(t *testing.T) {
 	}
 }
 
-// Whatever sector cannot be read, the node starts, and no group has forgotten anything without saying so:
-// where records may have begun in the sector, they may have been anybody's, and synced.
+// Whichever sector is unreadable, the node starts and no group loses data silently. Records that may have begun in the
+// sector could belong to any group, and could have been synced.
 func TestNoUnreadableSectorOfTheTailIsForgotten(t *testing.T) {
 	w := writeGroups(t, 40, 300)
 	for at := int64(0); at < w.end; at += 512 {
@@ -107,7 +107,7 @@ func TestNoUnreadableSectorOfTheTailIsForgotten(t *testing.T) {
 			l.mustEnd(t)
 			w.check(t, disk, "unreadable sector", at)
 		}
-		for _, first := range []uint64{1, 500} { // filled again from the beginning, or by a snapshot
+		for _, first := range []uint64{1, 500} { // resynchronized from the first entry, or from a snapshot
 			l := start(t, disk, dir, small)
 			for g := range w.want {
 				if err := l.DropGroup(g); err != nil {
@@ -128,7 +128,8 @@ func TestNoUnreadableSectorOfTheTailIsForgotten(t *testing.T) {
 	}
 }
 
-// The same after a crash in the middle of a write, when nothing may say yet that the last one was synced.
+// An unreadable sector causes no silent loss after a crash during a write either, when no record may prove yet that the
+// previous write was synced.
 func TestNothingIsForgottenInAnUnreadableSectorAfterACrash(t *testing.T) {
 	corrupt, well := 0, 0
 	for seed := range uint64(200) {
@@ -197,7 +198,7 @@ func TestNothingIsForgottenInAnUnreadableSectorAfterACrash(t *testing.T) {
 	}
 }
 
-// A group that began anew may have had nothing but what was in the sector.
+// The unreadable sector may have held all the entries that a group stored after it was dropped.
 func TestUnreadableSectorMayHaveHeldAllOfAGroup(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
@@ -224,7 +225,7 @@ func TestUnreadableSectorMayHaveHeldAllOfAGroup(t *testing.T) {
 	}
 }
 
-// One that began anew behind the damage, and has all from its first entry on, has lost nothing.
+// A group that restarted from its first entry after the corrupt position has lost nothing.
 func TestAGroupThatBeganBehindTheDamageIsWhole(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
@@ -247,7 +248,7 @@ func TestAGroupThatBeganBehindTheDamageIsWhole(t *testing.T) {
 	l.mustEnd(t)
 }
 
-// Where nothing was ever written, what cannot be read costs nothing.
+// An unreadable sector in space that was never written is harmless.
 func TestUnreadableSectorBehindTheTailCostsNothing(t *testing.T) {
 	next := dir + "/0000000000000002.seg"
 	for what, place := range map[string]struct {
@@ -278,7 +279,7 @@ func TestUnreadableSectorBehindTheTailCostsNothing(t *testing.T) {
 	}
 }
 
-// Zeros where a header was are no unused segment, even if nothing follows it.
+// A segment with an all-zero header does not count as unused, even if no record follows.
 func TestZerosForAHeaderAreDamage(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
@@ -297,10 +298,10 @@ func TestZerosForAHeaderAreDamage(t *testing.T) {
 	l.mustEnd(t)
 }
 
-// As TestUnreadableSectorBehindTheTailCostsNothing, where the files held other segments and are full of their records.
+// Like TestUnreadableSectorBehindTheTailCostsNothing, but with reused files that are full of old records.
 func TestUnreadableSectorInWhatIsLeftOfAnotherSegmentCostsNothing(t *testing.T) {
 	for what, c := range map[string]struct {
-		fromEnd int // of the files
+		fromEnd int // position in the list of files, counted from the end
 		at      int64
 	}{"the last segment": {2, 56 << 10}, "the next one": {1, 32 << 10}, "the header of the next one": {1, 0}} {
 		t.Run(what, func(t *testing.T) {
@@ -339,7 +340,7 @@ func TestUnreadableSectorInWhatIsLeftOfAnotherSegmentCostsNothing(t *testing.T) 
 	}
 }
 
-// Of a group that had something in a lost segment, what is released behind that is no beginning.
+// If a group had entries in a lost segment, a later release record does not make its log look complete.
 func TestWhatFollowsALostSegmentIsNoWholeLog(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
@@ -359,8 +360,7 @@ func TestWhatFollowsALostSegmentIsNoWholeLog(t *testing.T) {
 	l.mustEnd(t)
 }
 
-// What is damaged leaves the disk once all that had something in it has begun anew. A start still knows
-// then that something was lost there.
+// A corrupt segment is removed once all groups with data in it have been dropped. Later starts still detect the loss.
 func TestADamagedSegmentLeavesTheDisk(t *testing.T) {
 	for what, at := range map[string]int64{"header": 0, "somebody's record": 8 << 10, "the body of one": -1} {
 		t.Run(what, func(t *testing.T) {
@@ -405,9 +405,9 @@ func TestADamagedSegmentLeavesTheDisk(t *testing.T) {
 	}
 }
 
-// Where a sealed segment is read from its end, at every start, an entry stands before its directory.
+// Every start reads the end of each sealed segment. That read also covers the entry just before the footer.
 func TestUnreadableSectorBeforeAFooterCostsItsGroup(t *testing.T) {
-	const size = 1200 // a sector of 512 bytes from the first half on touches no neighbour
+	const size = 1200 // large enough that a 512-byte sector from its first half touches no neighbor
 	w := writeGroups(t, 150, size)
 	b, err := w.disk.Peek(tailName)
 	if err != nil {
@@ -428,7 +428,7 @@ func TestUnreadableSectorBeforeAFooterCostsItsGroup(t *testing.T) {
 	l.mustEnd(t)
 }
 
-// What is left of a segment that was cut off is no file that was never used.
+// A truncated segment must not be mistaken for an unused one.
 func TestACutOffTailIsALoss(t *testing.T) {
 	for _, size := range []int64{0, 1, 2000, 2100, 5000} {
 		disk := memfs.New(1)

@@ -27,36 +27,36 @@ const (
 
 var zeros [zeroAhead + blockBytes]byte
 
-// writer is the one goroutine that appends: it gathers requests, writes them at once, syncs, makes
-// them visible and answers. It alone knows the groups' tails.
+// writer is the only goroutine that appends. It batches requests into one write, syncs, makes the records visible and
+// responds. Only the writer accesses Group.tail.
 type writer struct {
 	l     *Log
 	pulse *watchdog.Pulse
 
-	seg    *segment // nil before the first
+	seg    *segment // the active segment; nil before the first
 	file   File
-	pos    int64    // where the next record goes
-	synced int64    // all below is synced
-	marked bool     // and the disk knows it
+	pos    int64    // offset of the next record
+	synced int64    // all data below this offset is synced
+	marked bool     // a record on disk carries the current value of synced
 	filled int64    // every block below this offset was written, at least with zeros
-	ready  *segment // an offer that was too small and could not grow
+	ready  *segment // an offered segment that was too small and could not be extended
 
-	start   int64 // where the gathered write begins
+	start   int64 // offset of the pending write
 	gather  [][]byte
-	control []byte // heads that the writer makes
+	control []byte // buffer for the writer's own control records
 	effects []effect
 	batch   []*request
 }
 
-// effect is what a gathered record changes once it is durable.
+// effect is the change that a staged record makes once it is durable.
 type effect struct {
 	group *Group
 	kind  kind
 	index uint64
-	req   *request // kindEntry and kindAdopted: its entries; else nil
+	req   *request // the entries, for kindEntry and kindIngested; otherwise nil
 }
 
-// run appends until ctx ends. Its error is fatal.
+// run appends until ctx is canceled. Any error is fatal.
 func (w *writer) run(ctx context.Context) error {
 	markTimer, markDue := time.NewTimer(0), true
 	defer markTimer.Stop()
@@ -87,7 +87,7 @@ func (w *writer) run(ctx context.Context) error {
 			return err
 		}
 		clear(w.batch)
-		runtime.Gosched() // those just answered may have more: one sync for all of it
+		runtime.Gosched() // let the callers just unblocked queue more, to share the next sync
 	}
 	return w.finish()
 }
@@ -115,7 +115,7 @@ func (l *Log) take(batch []*request) []*request {
 	return batch
 }
 
-// stage gathers one request, or answers one that changes nothing. An error is fatal.
+// stage adds a request to the pending write, or responds at once if it changes nothing. An error is fatal.
 func (w *writer) stage(ctx context.Context, r *request) error {
 	g := r.group
 	k, index, err := r.plan()
@@ -130,8 +130,8 @@ func (w *writer) stage(ctx context.Context, r *request) error {
 		r.done <- err
 		return nil
 	case err != nil:
-		// Raft counts on the entries that a truncate made void, until others replace them: a node
-		// that cannot store them must not go on (raft.appendEntries).
+		// Raft assumes that truncated entries still exist until others replace them (raft.appendEntries). A node that
+		// cannot store the replacements must therefore stop.
 		return err
 	}
 	if k != 0 {
@@ -156,14 +156,14 @@ func (w *writer) stage(ctx context.Context, r *request) error {
 	return nil
 }
 
-// replaces tells whether a request may be for what takes the place of entries that a truncate made
-// void. Where everything was deleted it is not if it goes on behind that: all was in a snapshot.
+// replaces reports whether the request may hold the replacements for truncated entries. It does not if the whole log
+// was deleted and the request continues after it, because a snapshot then covered the deleted entries.
 func (r *request) replaces() bool {
 	t := r.group.tail
 	return r.kind == requestAppend && (t.released != t.last || r.logs[0].Index <= t.last)
 }
 
-// plan returns the record, if any, that a request needs by itself or before its entries.
+// plan returns the control record, if any, that the request consists of or needs before its entries.
 func (r *request) plan() (kind, uint64, error) {
 	t := r.group.tail
 	switch r.kind {
@@ -189,18 +189,18 @@ func (r *request) plan() (kind, uint64, error) {
 	case first == t.last+1:
 		return 0, 0, nil
 	case empty && first > t.last:
-		return kindRelease, first - 1, nil // Raft goes on behind a snapshot
+		return kindRelease, first - 1, nil // Raft continues after a snapshot
 	case empty:
-		return kindTruncate, first, nil // all was deleted, and it had been a conflict
+		return kindTruncate, first, nil // the whole log was deleted because of a conflict
 	}
 	return 0, 0, fmt.Errorf("group %d: cannot append entry %d after entry %d: %w", r.group.id, first, t.last, ErrOrder)
 }
 
-// controlRoom is what entries leave free in a segment: on a full disk, what Raft releases must still
-// be written down, or nothing would ever be compacted.
+// controlRoom returns the space in a segment that is reserved for control records. Releases must be recorded even on a
+// full disk, or nothing could ever be compacted.
 func controlRoom(size int64) int64 { return min(64<<10, size/16) }
 
-// room sees to it that bytes fit into the segment, or goes on in the next one.
+// room ensures that bytes fit in the active segment, switching to the next segment if necessary.
 func (w *writer) room(ctx context.Context, bytes int64, stores bool) error {
 	if w.file != nil {
 		free := w.seg.size - w.pos
@@ -211,7 +211,7 @@ func (w *writer) room(ctx context.Context, bytes int64, stores bool) error {
 			return nil
 		}
 	}
-	if err := w.commit(); err != nil { // the old segment's effects, before it is sealed
+	if err := w.commit(); err != nil { // apply the old segment's effects before it is sealed
 		return err
 	}
 	if err := w.await(ctx); err != nil {
@@ -253,7 +253,7 @@ func (w *writer) await(ctx context.Context) error {
 	}
 }
 
-// enter makes next the segment that is written to.
+// enter makes next the active segment.
 func (w *writer) enter(ctx context.Context, next *segment, file File) error {
 	begin := head{kind: kindBegin}
 	if old := w.seg; old != nil {
@@ -280,7 +280,7 @@ func (w *writer) enter(ctx context.Context, next *segment, file File) error {
 	return nil
 }
 
-// put gathers a record without a body.
+// put stages a record without a body.
 func (w *writer) put(h head) {
 	at := len(w.control)
 	var b [headBytes]byte
@@ -291,7 +291,7 @@ func (w *writer) put(h head) {
 	w.pos += headBytes
 }
 
-// append gathers the entries of r.
+// append stages the entries of r.
 func (w *writer) append(r *request) {
 	from := 0
 	for i := range r.frames {
@@ -309,7 +309,7 @@ func (w *writer) append(r *request) {
 	}
 }
 
-// commit writes what is gathered, syncs it, makes it visible and answers. An error is fatal.
+// commit writes and syncs the staged records, makes them visible and responds. An error is fatal.
 func (w *writer) commit() error {
 	if len(w.gather) > 0 {
 		began := time.Now()
@@ -335,14 +335,14 @@ func (w *writer) commit() error {
 	return nil
 }
 
-// gathered begins a new gathered write.
+// gathered resets the pending write.
 func (w *writer) gathered() {
 	clear(w.gather)
 	w.gather, w.control, w.start = w.gather[:0], w.control[:0], w.pos
 }
 
-// padded returns what is gathered and zeros up to the end of a page, so that nothing else than
-// zeros follows the last record, and no page need be read where something stood before.
+// padded returns the staged buffers plus zeros up to a page boundary. Only zeros then follow the last record, and the
+// kernel need not read the page's old content.
 func (w *writer) padded() [][]byte {
 	end := w.pos + blockBytes - w.pos%blockBytes
 	if !w.seg.recycled && end > w.filled && w.pos-w.start <= smallWrite {
@@ -394,7 +394,7 @@ func (w *writer) write(bufs [][]byte, off int64, sync bool) error {
 func (e *effect) show(seg *segment) {
 	g := e.group
 	if e.kind == 0 {
-		return // an answer alone
+		return // the request only needs a response
 	}
 	seg.mu.Lock()
 	x := seg.index.group(g.id)
@@ -430,8 +430,8 @@ func (e *effect) show(seg *segment) {
 	}
 }
 
-// mark notes on disk, without a sync, that all before it is synced: so that damage to the last
-// write is not taken for a torn one.
+// mark writes, without a sync, a record stating that all earlier records are synced. Corruption in the last write is
+// then not mistaken for a torn write.
 func (w *writer) mark() error {
 	if w.marked || !w.canMark() {
 		return nil
@@ -447,7 +447,7 @@ func (w *writer) mark() error {
 
 func (w *writer) canMark() bool { return w.file != nil && w.pos+headBytes <= w.seg.size }
 
-// finish leaves the log such that everything in it is known to be synced.
+// finish writes a final mark, so that the next start knows that all records were synced.
 func (w *writer) finish() error {
 	if err := w.mark(); err != nil || w.file == nil {
 		return err

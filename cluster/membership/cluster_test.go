@@ -25,7 +25,7 @@ const (
 	clusterY = "fedcba9876543210fedcba9876543210"
 )
 
-// incarnation makes one from a digit.
+// incarnation returns an incarnation that repeats one hex digit.
 func incarnation(digit byte) string { return strings.Repeat(string(digit), 16) }
 
 func id(name string, digit byte) string { return name + "@" + incarnation(digit) }
@@ -35,7 +35,7 @@ type node struct {
 	*Membership
 	t         testing.TB
 	transport *memnet.Transport
-	stop      func() // leaves in peace; waits for Run
+	stop      func() // leaves gracefully and waits for Run
 	log       *lines
 
 	mu      sync.Mutex
@@ -55,7 +55,7 @@ func (l *lines) Write(b []byte) (int, error) {
 	return l.buf.Write(b)
 }
 
-// count says how many lines have all of these parts.
+// count returns the number of lines that contain all of parts.
 func (l *lines) count(parts ...string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -142,7 +142,7 @@ func (n *node) clusterID() string {
 	return n.cluster
 }
 
-// found gives the node a cluster.
+// found sets the node's cluster ID.
 func (n *node) found(cluster string) {
 	n.mu.Lock()
 	n.cluster = cluster
@@ -150,13 +150,13 @@ func (n *node) found(cluster string) {
 	n.UpdateClusterID()
 }
 
-// kill ends the node without a word.
+// kill stops the node without notifying the others.
 func (n *node) kill() {
 	n.transport.Crash()
 	n.stop()
 }
 
-// alive lists the living members, itself too.
+// alive lists the live members, including the node itself.
 func (n *node) alive() []string {
 	var ids []string
 	for _, m := range n.Members() {
@@ -173,7 +173,7 @@ func (n *node) heard() []string {
 	return slices.Clone(n.events)
 }
 
-// within waits for a state, in the bubble's time, and returns how long it took.
+// within waits in virtual time until the condition holds, and returns how long that took.
 func within(t testing.TB, limit time.Duration, what string, holds func() bool) time.Duration {
 	t.Helper()
 	from := time.Now()
@@ -189,7 +189,7 @@ func within(t testing.TB, limit time.Duration, what string, holds func() bool) t
 	}
 }
 
-// sees waits until every one of nodes has just these living members.
+// sees waits until each of nodes has exactly these live members.
 func sees(t testing.TB, limit time.Duration, nodes []*node, want ...string) time.Duration {
 	t.Helper()
 	return within(t, limit, fmt.Sprintf("living members %v", want), func() bool {
@@ -217,8 +217,7 @@ func trio(t testing.TB, net *memnet.Network) (a, b, c *node) {
 func bubble(t *testing.T, test func(t *testing.T, net *memnet.Network)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		// memberlist's probes and streams outlive it by their timeouts, and a
-		// bubble's clock stops with its test.
+		// memberlist's probes and streams run until their timeouts after it stops, and virtual time ends with the test.
 		t.Cleanup(func() { time.Sleep(2 * streamTimeout) })
 		net := memnet.New(1)
 		net.SetDelay(200*time.Microsecond, time.Millisecond)

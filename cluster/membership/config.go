@@ -15,20 +15,19 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// label marks the gossip of Warren: what does not carry it is dropped unread, so
-// that another program's memberlist on the same port does no harm.
+// label marks Warren's gossip. Traffic without it is dropped, so another program's memberlist on the same port does no
+// harm.
 const label = "warren"
 
 const (
-	// rejoinInterval is how often seeds and last known peers are contacted while
-	// any of them is missing. memberlist never merges again by itself after a
-	// partition that outlasted its own memory of the other side.
+	// rejoinInterval is how often seeds and last known peers are contacted while any of them is missing. memberlist
+	// does not heal a partition by itself once it has forgotten the other side.
 	rejoinInterval = 5 * time.Second
 	// calmInterval is how often seeds are resolved when no member is missing.
 	calmInterval = 30 * time.Second
 	// leaveTimeout bounds leaving the gossip cluster at the end of Run.
 	leaveTimeout = time.Second
-	// announceTimeout bounds how long one announcement of changed data is followed.
+	// announceTimeout limits the wait for a metadata update to be broadcast.
 	announceTimeout = time.Second
 	// streamTimeout bounds one exchange of full state, its dial included.
 	streamTimeout = 3 * time.Second
@@ -36,11 +35,11 @@ const (
 	joinsAtOnce = 8
 )
 
-// Config says who this node is, where it listens and whom it looks for.
+// Config holds this node's identity, addresses and seeds.
 type Config struct {
-	Name        string // of the node; stable
+	Name        string // node name; stable across restarts
 	Incarnation string // 16 lower-case hex digits, created with the data directory
-	Epoch       uint64 // number of this start of the process
+	Epoch       uint64 // increases with each start of the process
 
 	// ClusterID returns the id of the cluster that the node belongs to, "" before
 	// it has one. It is called by New, Run and UpdateClusterID; nil means "".
@@ -51,28 +50,27 @@ type Config struct {
 	Superseded func(reason string)
 
 	BindAddr      string // host:port to listen on, UDP and TCP; port 0 picks one
-	AdvertiseAddr string // host or host:port that others reach; "": found from BindAddr
+	AdvertiseAddr string // host or host:port that other nodes dial; derived from BindAddr if empty
 
-	// What the others learn of the node. An address without a host, or with an
-	// unspecified one (0.0.0.0), is completed with the gossip address's.
+	// These fields are announced to the other nodes. An empty or unspecified host (0.0.0.0) is replaced with the host
+	// of the gossip address.
 	PeerAddr string // gRPC between nodes, host:port
 	AMQPAddr string
 	Zone     string
 	Version  string
 
-	// Seeds are where other nodes may be found: host:port, host (with the port of
-	// BindAddr), or file:/path with one of these on each line. A name stands for
-	// all of its addresses; names and files are read again in every round.
+	// Seeds lists where to look for other nodes: host:port, host (with the port of BindAddr), or file:/path with one of
+	// these per line. A DNS name expands to all its addresses. Names and files are reread in every round.
 	Seeds []string
 
-	Key []byte // of the gossip, 32 bytes; empty: loopback only
+	Key []byte // 32-byte gossip encryption key; if empty, only loopback is allowed
 
-	Transport memberlist.Transport                                         // nil: sockets
-	Resolve   func(ctx context.Context, host string) ([]netip.Addr, error) // nil: DNS
-	Logger    *slog.Logger                                                 // nil: slog.Default()
+	Transport memberlist.Transport                                         // default: real sockets
+	Resolve   func(ctx context.Context, host string) ([]netip.Addr, error) // default: DNS
+	Logger    *slog.Logger                                                 // default: slog.Default()
 }
 
-// Validate says what is wrong with c in words for an operator.
+// Validate checks c. Its errors are written for operators.
 func (c *Config) Validate() error {
 	if _, err := parseNodeName(c.nodeName()); err != nil {
 		return fmt.Errorf("node %q, incarnation %q, epoch %d: %w", c.Name, c.Incarnation, c.Epoch, err)
@@ -88,7 +86,7 @@ func (c *Config) Validate() error {
 		}
 	}
 	self := c.self()
-	self.ClusterID = strings.Repeat("0", clusterIDBytes) // it will have one
+	self.ClusterID = strings.Repeat("0", clusterIDBytes) // leave space for the future cluster ID
 	if _, err := encodeMeta(self); err != nil {
 		return err
 	}
@@ -124,7 +122,7 @@ func (c *Config) validateAddrs() error {
 	return nil
 }
 
-// self is the node as the others are to know it.
+// self returns the Member that this node announces.
 func (c *Config) self() Member {
 	m := Member{
 		ID:       c.Name + "@" + c.Incarnation,
@@ -146,17 +144,14 @@ func (c *Config) nodeName() string {
 	return nodeName(c.Name+"@"+c.Incarnation, c.Epoch)
 }
 
-// gossip is memberlist's configuration: LAN detection at the cost of about one
-// small packet a second.
+// gossip returns memberlist's configuration. It detects failures on a LAN with about one small packet per second.
 //
-//   - A dead node is probed within about a second, found silent ProbeInterval
-//     later and declared dead after SuspicionMult more: 3 to 6 s in all. Few
-//     confirmations can be had in a small cluster, so suspicion has no longer
-//     maximum that would wait for them, and AwarenessMaxMultiplier at most
-//     doubles the interval.
-//   - State is small: compressing it costs more than it saves.
-//   - DeadNodeReclaimTime matters only to a process whose address changes while it
-//     runs: a restart has another epoch, and with it another gossip name.
+//   - A dead node is probed within about a second, suspected one ProbeInterval later, and declared dead after
+//     SuspicionMult more intervals: 3 to 6 s in total. A small cluster yields few confirmations, so the
+//     suspicion timeout is not extended to wait for them. AwarenessMaxMultiplier at most doubles the interval.
+//   - The state is small, so compression would cost more than it saves.
+//   - DeadNodeReclaimTime matters only if a running process changes its address. A restarted process has a
+//     new epoch, and therefore a new gossip name.
 func (c *Config) gossip() *memberlist.Config {
 	g := memberlist.DefaultLANConfig()
 	g.Name = c.nodeName()
@@ -188,7 +183,7 @@ func loopbackNets() []net.IPNet {
 	}
 }
 
-// bindPort is the port of BindAddr, which seeds without one share.
+// bindPort returns the port of BindAddr, which is the default port for seeds.
 func (c *Config) bindPort() (string, error) {
 	_, port, err := net.SplitHostPort(c.BindAddr)
 	if err != nil || port == "" || port == "0" {

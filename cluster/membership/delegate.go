@@ -8,8 +8,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// delegate is what memberlist asks and tells. Most of its methods run under
-// memberlist's lock, so they touch nothing but the table and the log.
+// delegate implements memberlist's callbacks. Most run under memberlist's lock, so they use only the table and the log.
 type delegate struct {
 	table      *table
 	log        *throttledLog
@@ -25,7 +24,7 @@ var (
 	_ memberlist.PingDelegate     = (*delegate)(nil)
 )
 
-// read makes a Member of what gossip says about a node.
+// read converts a memberlist node to a Member.
 func read(n *memberlist.Node) (Member, error) {
 	m, err := parseNodeName(n.Name)
 	if err != nil {
@@ -58,11 +57,11 @@ func (d *delegate) examine(n *memberlist.Node) (Member, error) {
 	return m, nil
 }
 
-// NotifyAlive lets a node in or keeps it out, each time it is announced.
+// NotifyAlive admits or refuses a node each time that it is announced.
 func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	m, err := d.examine(n)
 	if why, ok := err.(*refusal); ok && why.reason == otherCluster {
-		d.table.drop(m.ID) // it was taken in when it, or this node, had no cluster
+		d.table.drop(m.ID) // it was admitted before both nodes had a cluster ID
 	}
 	return err
 }
@@ -110,41 +109,41 @@ func (d *delegate) NotifyMerge(peers []*memberlist.Node) error {
 	return refused
 }
 
-// NotifyConflict hears of one process name at two addresses.
+// NotifyConflict is called when one process name appears at two addresses.
 func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
 	d.log.warn("conflict "+existing.Name,
 		"refused a node that is already running at another address; check whether a copy of its data directory is in use",
 		"node", existing.Name, "address", existing.Address(), "refused_address", other.Address())
 }
 
-// NotifyJoin hears that a node which NotifyAlive let in is alive.
+// NotifyJoin is called when a node that NotifyAlive has admitted is alive.
 func (d *delegate) NotifyJoin(n *memberlist.Node) {
 	if m, err := read(n); err == nil {
 		d.table.alive(m)
 	}
 }
 
-// NotifyUpdate hears that a node announces other metadata.
+// NotifyUpdate is called when a node's metadata changes.
 func (d *delegate) NotifyUpdate(n *memberlist.Node) { d.NotifyJoin(n) }
 
-// NotifyLeave hears that a node is gone, in whatever way.
+// NotifyLeave is called when a node has left or died.
 func (d *delegate) NotifyLeave(n *memberlist.Node) {
 	if m, err := parseNodeName(n.Name); err == nil {
 		d.table.gone(m.ID, m.Epoch)
 	}
 }
 
-// NotifyPingComplete hears how long a living node took to answer a probe.
+// NotifyPingComplete records the round-trip time of a probe.
 func (d *delegate) NotifyPingComplete(n *memberlist.Node, took time.Duration, _ []byte) {
 	if m, err := parseNodeName(n.Name); err == nil {
 		d.table.answered(m.ID, took)
 	}
 }
 
-// AckPayload is nothing: an answer is enough.
+// AckPayload returns nil, because probe responses need no payload.
 func (d *delegate) AckPayload() []byte { return nil }
 
-// NodeMeta is what this node announces. Validate has checked that it fits.
+// NodeMeta returns this node's metadata. Validate has checked that it fits.
 func (d *delegate) NodeMeta(limit int) []byte {
 	b, err := encodeMeta(d.table.me())
 	if err != nil || len(b) > limit {
@@ -176,8 +175,7 @@ func (d *delegate) NotifyMsg(b []byte) {
 	}
 }
 
-// GetBroadcasts, LocalState and MergeRemoteState are not used: gossip carries
-// nothing but who is there.
+// GetBroadcasts, LocalState and MergeRemoteState are unused, because gossip carries only membership.
 func (d *delegate) GetBroadcasts(int, int) [][]byte { return nil }
 func (d *delegate) LocalState(bool) []byte          { return nil }
 func (d *delegate) MergeRemoteState([]byte, bool)   {}

@@ -14,13 +14,13 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// socketTransport is memberlist's transport whose streams end with a context, so
-// that a stop does not wait for a peer that is silent.
+// socketTransport wraps memberlist's transport so that a context closes its streams. Shutdown then does not wait for a
+// silent peer.
 type socketTransport struct {
 	*memberlist.NetTransport
 	dial    dialFunc
-	streams chan net.Conn // of those that called here
-	end     func()        // of their admission
+	streams chan net.Conn // admitted inbound streams
+	end     func()        // stops admitting inbound streams
 }
 
 // StreamCh implements memberlist.Transport.
@@ -28,7 +28,7 @@ func (t *socketTransport) StreamCh() <-chan net.Conn { return t.streams }
 
 // Shutdown implements memberlist.Transport.
 func (t *socketTransport) Shutdown() error {
-	defer t.end() // not before: the sockets' end waits for what they have accepted
+	defer t.end() // afterward, because Shutdown waits until accepted connections are handed off
 	return t.NetTransport.Shutdown()
 }
 
@@ -44,7 +44,7 @@ func (t *socketTransport) DialTimeout(addr string, timeout time.Duration) (net.C
 	return t.dial(addr, timeout)
 }
 
-// listen opens the sockets and writes into g where they are and what others dial.
+// listen opens the sockets and sets the bind and advertise addresses in g.
 func (m *Membership) listen(ctx context.Context, g *memberlist.Config, logger *log.Logger) error {
 	host, port, err := m.bindAddr(ctx)
 	if err != nil {
@@ -87,7 +87,7 @@ func (m *Membership) listen(ctx context.Context, g *memberlist.Config, logger *l
 
 type dialFunc func(addr string, timeout time.Duration) (net.Conn, error)
 
-// dialer returns a dial whose connections end with ctx.
+// dialer returns a dial function whose connections are closed when ctx is canceled.
 func (m *Membership) dialer(ctx context.Context) dialFunc {
 	dial := func(addr string, timeout time.Duration) (net.Conn, error) {
 		d := net.Dialer{Timeout: timeout}
@@ -103,7 +103,7 @@ func (m *Membership) dialer(ctx context.Context) dialFunc {
 	return dial
 }
 
-// boundConn lets go of the context when it is closed.
+// boundConn unregisters from its context when it is closed.
 type boundConn struct {
 	net.Conn
 	release func() bool
@@ -159,8 +159,8 @@ func (m *Membership) advertise(ctx context.Context, bound netip.Addr, port int) 
 	return ip.String(), port, nil
 }
 
-// oneAddr returns an IP address for a host, of several an IPv4 one: it is what
-// the other side of a dual stack most likely has too.
+// oneAddr resolves a host to one IP address. It prefers IPv4, which the peers of a dual-stack host most likely have
+// too.
 func (m *Membership) oneAddr(ctx context.Context, host string) (netip.Addr, error) {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return ip.Unmap(), nil

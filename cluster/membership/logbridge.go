@@ -10,8 +10,8 @@ import (
 // debug level. Those that matter to an operator become throttled warnings.
 type logBridge struct{ log *throttledLog }
 
-// notOurs are parts of what memberlist says about gossip that was sealed with
-// another key, or not at all. It has no error values for them.
+// notOurs lists substrings of memberlist's messages about gossip that is unencrypted or uses another key. memberlist
+// has no error values for these cases.
 var notOurs = [...]string{
 	"no installed keys could decrypt",
 	"encryption is configured but remote state is not encrypted",
@@ -19,7 +19,7 @@ var notOurs = [...]string{
 	"unacceptable label",
 }
 
-// wrongSecret says whether one of memberlist's texts means a difference of secrets.
+// wrongSecret reports whether a memberlist message indicates mismatched secrets.
 func wrongSecret(text string) bool {
 	for _, part := range notOurs {
 		if strings.Contains(text, part) {

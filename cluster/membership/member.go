@@ -15,18 +15,18 @@ import (
 type Member struct {
 	ID         string // ServerID: name@incarnation
 	Name       string
-	Epoch      uint64 // start of its process
+	Epoch      uint64 // increases with each start of its process
 	GossipAddr string // host:port
 	PeerAddr   string // gRPC between nodes, host:port
 	AMQPAddr   string
 	Zone       string
 	Version    string
-	ClusterID  string // "" before it belongs to one
-	Alive      bool   // false: known from before
+	ClusterID  string // empty until it joins a cluster
+	Alive      bool   // false for a previously seen node that is gone
 }
 
-// Limits of what a node may call itself. Names appear in addresses, certificates,
-// log lines and listings, so they are kept to what host names are made of.
+// Limits on node names. Names appear in addresses, certificates, logs and listings, so they are restricted to the
+// characters of host names.
 const (
 	maxNameBytes     = 128
 	incarnationBytes = 16
@@ -35,9 +35,8 @@ const (
 
 var errNodeName = errors.New("invalid node name")
 
-// nodeName is what a process is called in gossip: ServerID#epoch. Each start of a
-// process is a member of its own, so a node that returns, even at another address,
-// is seen at once, and a ping meant for its predecessor is not answered by it.
+// nodeName returns a process's gossip name, ServerID#epoch. Each start is a separate member. A restarted node is
+// therefore seen immediately, even at a new address, and does not respond to pings for its predecessor.
 func nodeName(id string, epoch uint64) string {
 	return id + "#" + strconv.FormatUint(epoch, 10)
 }
@@ -56,7 +55,7 @@ func parseNodeName(s string) (Member, error) {
 		return Member{}, fmt.Errorf("%w: the incarnation must be %d lowercase hex digits", errNodeName, incarnationBytes)
 	}
 	epoch, err := strconv.ParseUint(number, 10, 64)
-	if err != nil || nodeName(id, epoch) != s { // one spelling only: no +1, no 01
+	if err != nil || nodeName(id, epoch) != s { // require the canonical form, not +1 or 01
 		return Member{}, fmt.Errorf("%w: epoch %q is not a number", errNodeName, number)
 	}
 	return Member{ID: id, Name: name, Epoch: epoch}, nil
@@ -76,7 +75,7 @@ func checkName(name string) error {
 	return nil
 }
 
-// complete fills the host of an address that its node left open.
+// complete fills in host if addr has an empty or unspecified host.
 func complete(addr string, host net.IP) string {
 	h, port, err := net.SplitHostPort(addr)
 	if err != nil {

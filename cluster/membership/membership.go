@@ -43,7 +43,7 @@ type Membership struct {
 	watchers []*watcher // never changed in place
 }
 
-// New checks the configuration. Run does the rest.
+// New validates the configuration and returns a Membership. Gossip starts with Run.
 func New(cfg Config) (*Membership, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
@@ -118,7 +118,7 @@ func (m *Membership) create(streams context.Context) (*memberlist.Memberlist, er
 	return list, nil
 }
 
-// introduce completes what this node knows of itself with its gossip address.
+// introduce completes this node's own record with its gossip address.
 func (m *Membership) introduce(list *memberlist.Memberlist) {
 	local := list.LocalNode()
 	self := m.table.update(func(self *Member) {
@@ -171,8 +171,7 @@ func (m *Membership) logEvent(e Event) {
 // Started is closed when the gossip address is open.
 func (m *Membership) Started() <-chan struct{} { return m.started }
 
-// UpdateClusterID asks Config.ClusterID again and tells the others. Members of
-// another cluster are members no longer.
+// UpdateClusterID rereads Config.ClusterID and announces it. Members of a different cluster are removed.
 func (m *Membership) UpdateClusterID() {
 	id := ""
 	if m.cfg.ClusterID != nil {
@@ -192,18 +191,17 @@ func (m *Membership) UpdateClusterID() {
 	}
 }
 
-// Members returns all nodes that are alive or known from before, this one too, by
-// ServerID.
+// Members returns all live and previously seen nodes, including this one, sorted by ServerID.
 func (m *Membership) Members() []Member { return m.table.list() }
 
 // Member returns one node by its ServerID.
 func (m *Membership) Member(id string) (Member, bool) { return m.table.member(id) }
 
-// RoundTrip returns how long a member took to answer the last probe; 0: none has been answered yet.
+// RoundTrip returns the round-trip time of the last successful probe of a member, or 0 if there was none.
 func (m *Membership) RoundTrip(id string) time.Duration { return m.table.roundTrip(id) }
 
-// Health is memberlist's score of this node itself: 0 is good, and it rises with the probes that are
-// not answered in time. Before Run has begun there is none.
+// Health returns memberlist's health score for this node. 0 is healthy, and the score rises when probes time out.
+// started is false before Run.
 func (m *Membership) Health() (score int, started bool) {
 	list := m.list.Load()
 	if list == nil {
@@ -212,8 +210,7 @@ func (m *Membership) Health() (score int, started bool) {
 	return list.GetHealthScore(), true
 }
 
-// Address returns where the node id answers other nodes, or did when it was last
-// heard of.
+// Address returns the last known gRPC address of a node.
 func (m *Membership) Address(id string) (peerAddr string, ok bool) {
 	member, ok := m.table.member(id)
 	return member.PeerAddr, ok && member.PeerAddr != ""

@@ -125,7 +125,7 @@ func TestALongPartitionMergesThroughLastKnownPeers(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, b, c := trio(t, net)
 		all := a.alive()
-		net.Partition([]string{"10.0.0.3"}, []string{"10.0.0.1", "10.0.0.2"}) // gamma is nobody's seed
+		net.Partition([]string{"10.0.0.3"}, []string{"10.0.0.1", "10.0.0.2"}) // no node has gamma as a seed
 		time.Sleep(time.Hour)
 		net.Heal()
 		took := sees(t, 10*time.Second, []*node{a, b, c}, all...)
@@ -133,8 +133,7 @@ func TestALongPartitionMergesThroughLastKnownPeers(t *testing.T) {
 	})
 }
 
-// A node that restarted while it was cut off knows the others from its seeds alone,
-// and they have forgotten none of it.
+// A node that restarts during a partition knows only its seeds, while the others still remember it.
 func TestARestartInAPartitionMergesThroughSeeds(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, b, c := trio(t, net)
@@ -250,7 +249,7 @@ func TestANodeOfAnotherClusterIsRefused(t *testing.T) {
 		if got := stranger.log.count("level=WARN", "another cluster", clusterX, clusterY); got == 0 {
 			t.Errorf("no line at the stranger:\n%s", stranger.log)
 		}
-		newcomer := start(t, net, "10.0.0.5", "epsilon", 'e', nil) // of no cluster yet
+		newcomer := start(t, net, "10.0.0.5", "epsilon", 'e', nil) // has no cluster yet
 		sees(t, 6*time.Second, []*node{a, b, c, newcomer},
 			id("alpha", 'a'), id("beta", 'b'), id("epsilon", 'e'), id("gamma", 'c'))
 		newcomer.found(clusterX)
@@ -310,7 +309,7 @@ func TestTwoOfFiveDieAtOnce(t *testing.T) {
 	})
 }
 
-// A headless service names pods as they become ready; a file may be written late.
+// A headless service lists pods only as they become ready, and a seed file may be written late.
 func TestSeedsMayComeLate(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		var ready atomic.Bool
@@ -342,7 +341,7 @@ func TestSeedsMayComeLate(t *testing.T) {
 func TestOneWayCutsDoNotSplitTheRest(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, b, c := trio(t, net)
-		net.Cut("10.0.0.1", "10.0.0.2") // alpha reaches beta through gamma alone
+		net.Cut("10.0.0.1", "10.0.0.2") // alpha reaches beta only through gamma
 		time.Sleep(2 * time.Minute)
 		net.Heal()
 		sees(t, 15*time.Second, []*node{a, b, c}, id("alpha", 'a'), id("beta", 'b'), id("gamma", 'c'))

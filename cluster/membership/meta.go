@@ -29,7 +29,7 @@ const (
 
 var errMeta = errors.New("unreadable node metadata")
 
-// metaField returns where m keeps the field of a tag, nil for one unknown here.
+// metaField returns the field of m for a tag, or nil for an unknown tag.
 func metaField(m *Member, tag byte) *string {
 	switch tag {
 	case tagClusterID:

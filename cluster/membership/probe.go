@@ -16,16 +16,16 @@ import (
 
 // Sight is the result of a probe: the probed node's view of its cluster.
 type Sight struct {
-	Seed      string   // that it was asked at, with the port
-	Name      string   // its own; "" if no member calls that address its own
-	ClusterID string   // "" while it belongs to none
-	Members   []Member // the living ones, itself among them
+	Seed      string   // the host:port that was probed
+	Name      string   // the node's name; empty if no member advertises that address
+	ClusterID string   // empty if it has no cluster yet
+	Members   []Member // the live members, including the node itself
 }
 
-// Probe asks the node at a seed, host or host:port, whom it knows. Neither side takes the
-// other for a member. The errors are in words for an operator.
+// Probe asks the node at seed (host or host:port) for its members. Neither node becomes a member of the other's
+// cluster. The errors are written for operators.
 func (m *Membership) Probe(ctx context.Context, seed string) (Sight, error) {
-	port, _ := m.cfg.bindPort() // resolveSeed says so where one is needed
+	port, _ := m.cfg.bindPort() // resolveSeed reports the error if the port is needed
 	addrs, err := m.resolveSeed(ctx, seed)
 	if err != nil {
 		return Sight{}, err
@@ -98,7 +98,7 @@ func (m *Membership) probe(ctx context.Context, addr string) ([]Member, error) {
 // memberCollector records the members that the other side knows, without merging them.
 type memberCollector struct{ members []Member }
 
-// NotifyMerge implements memberlist.MergeDelegate. It always fails, and the join with it.
+// NotifyMerge implements memberlist.MergeDelegate. It always returns an error, which aborts the join.
 func (o *memberCollector) NotifyMerge(peers []*memberlist.Node) error {
 	for _, n := range peers {
 		if m, err := read(n); err == nil && (n.State == memberlist.StateAlive || n.State == memberlist.StateSuspect) {
@@ -109,7 +109,7 @@ func (o *memberCollector) NotifyMerge(peers []*memberlist.Node) error {
 	return errors.New("the contacted node reported no cluster members")
 }
 
-// dialOnly is a memberlist.Transport that opens streams and listens nowhere.
+// dialOnly is a memberlist.Transport that dials but does not listen.
 type dialOnly func(addr string, timeout time.Duration) (net.Conn, error)
 
 func (d dialOnly) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {

@@ -7,27 +7,27 @@ import (
 	"time"
 )
 
-// reason is why a node is not taken for a member.
+// reason says why a node is refused.
 type reason int
 
 const (
 	otherCluster reason = iota + 1 // it belongs to another cluster
-	nameTaken                      // another living node has its name
+	nameTaken                      // another live node has its name
 	ownName                        // it has this node's name
-	ownIdentity                    // it is this very node, started later
-	predecessor                    // an earlier process of a known node: not worth a line
+	ownIdentity                    // it is a later process of this node
+	predecessor                    // it is an earlier process of a known node; logged only at debug level
 	tooMany                        // the table is full
 )
 
-// refusalMark begins the text of every refusal. memberlist keeps only texts of
-// errors, so this is how a failed join is known to have been explained already.
+// refusalMark prefixes the text of every refusal. memberlist keeps only error texts, so the prefix shows that the
+// reason for a failed join has already been logged.
 const refusalMark = "refused: "
 
 // refusal is the error that table.check returns.
 type refusal struct {
 	reason reason
-	node   Member // who is refused
-	known  Member // who stands against it
+	node   Member // the refused node
+	known  Member // the member that it conflicts with
 }
 
 func (r *refusal) Error() string {
@@ -51,9 +51,9 @@ func (r *refusal) Error() string {
 }
 
 const (
-	repeatAfter      = time.Minute // the same line is not logged more often
-	maxThrottledKeys = 256         // bound of the keys remembered for that
-	overflowNote     = "overflow"  // the key they share beyond it
+	repeatAfter      = time.Minute // minimum interval between identical messages
+	maxThrottledKeys = 256         // maximum number of keys tracked
+	overflowNote     = "overflow"  // the key that all further messages share
 )
 
 // throttledLog logs each warning at most once a minute, because gossip repeats an event with every packet.

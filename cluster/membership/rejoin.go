@@ -10,13 +10,13 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// rejoiner contacts who is missing. It belongs to one goroutine.
+// rejoiner contacts missing seeds and peers. Only one goroutine uses it.
 type rejoiner struct {
 	m         *Membership
 	list      *memberlist.Memberlist
 	lastFull  time.Time            // when seeds were last looked up
 	complete  bool                 // no member was missing at that time
-	contacted map[string]time.Time // addresses that answered and are no member's own
+	contacted map[string]time.Time // addresses that responded but that no member advertises
 	alone     int                  // consecutive rounds that ended with no other live member
 }
 
@@ -34,7 +34,7 @@ func (r *rejoiner) run(ctx context.Context) {
 	}
 }
 
-// round contacts every seed and every last known peer that is not a living member.
+// round contacts every seed and last known peer that is not a live member.
 func (r *rejoiner) round(ctx context.Context) {
 	lost, living := r.peers()
 	if r.complete && len(lost) == 0 && time.Since(r.lastFull) < calmInterval {
@@ -62,8 +62,7 @@ func (r *rejoiner) round(ctx context.Context) {
 	}
 }
 
-// peers returns the gossip addresses of members that were lost, and of those that
-// are alive, this node's own with them.
+// peers returns the gossip addresses of the lost members and of the live ones, including this node.
 func (r *rejoiner) peers() (lost []string, living map[string]bool) {
 	living = map[string]bool{r.m.table.me().GossipAddr: true}
 	for _, e := range r.m.table.others() {
@@ -121,8 +120,7 @@ func (r *rejoiner) contact(ctx context.Context, targets map[string]bool) error {
 	return errors.Join(errs...)
 }
 
-// plain takes the one error out of memberlist's list of errors, which prints on
-// several lines.
+// plain unwraps a memberlist error list with a single element, which would otherwise print on several lines.
 func plain(err error) error {
 	if list, ok := err.(interface{ WrappedErrors() []error }); ok && len(list.WrappedErrors()) == 1 {
 		return list.WrappedErrors()[0]
@@ -130,8 +128,7 @@ func plain(err error) error {
 	return err
 }
 
-// explain tells an operator of a secret that differs, and why the node is alone
-// unless a refusal already did.
+// explain logs a secret mismatch, or why the node is still alone, unless a refusal has already been logged.
 func (r *rejoiner) explain(err error) {
 	switch {
 	case err == nil:

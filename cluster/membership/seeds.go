@@ -21,17 +21,17 @@ import (
 const (
 	seedFilePrefix   = "file:"
 	maxSeedFileBytes = 64 << 10
-	maxSeedAddrs     = 256 // addresses contacted in one round; further ones are not
+	maxSeedAddrs     = 256 // maximum addresses contacted in one round
 	resolveTimeout   = 3 * time.Second
 )
 
-// validateSeed says at start what is wrong with a seed for good.
+// validateSeed reports permanent problems with a seed at startup.
 func validateSeed(seed string) error {
 	if path, ok := strings.CutPrefix(seed, seedFilePrefix); ok {
 		if path == "" {
 			return errors.New(`seed "file:" needs a path, such as file:/etc/warren/seeds`)
 		}
-		return nil // the file may come later
+		return nil // the file may be created later
 	}
 	if _, _, err := splitSeed(seed, "1"); err != nil {
 		return fmt.Errorf("seed %q: %w", seed, err)
@@ -39,8 +39,7 @@ func validateSeed(seed string) error {
 	return nil
 }
 
-// splitSeed takes host:port or host apart; IPv6 addresses need their brackets only
-// with a port.
+// splitSeed parses host:port or host. An IPv6 address needs brackets only with a port.
 func splitSeed(seed, defaultPort string) (host, port string, err error) {
 	host, port = strings.Trim(seed, "[]"), defaultPort
 	if _, err := netip.ParseAddr(host); err != nil && strings.Contains(seed, ":") {
@@ -57,8 +56,8 @@ func splitSeed(seed, defaultPort string) (host, port string, err error) {
 	return host, port, nil
 }
 
-// resolveSeeds returns the addresses (ip:port) that the seeds stand for now, and
-// what could not be found out. It is bounded by maxSeedAddrs and by ctx.
+// resolveSeeds resolves the seeds to at most maxSeedAddrs addresses (ip:port), within the deadline of ctx. It also
+// returns the errors of the seeds that failed.
 func (m *Membership) resolveSeeds(ctx context.Context) ([]string, error) {
 	var addrs []string
 	var errs []error
@@ -108,7 +107,7 @@ func (m *Membership) resolveSeed(ctx context.Context, seed string) ([]string, er
 	return addrs, nil
 }
 
-// readSeedFile reads one seed a line; # begins a comment.
+// readSeedFile reads one seed per line. # starts a comment.
 func readSeedFile(path string) ([]string, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -133,7 +132,7 @@ func readSeedFile(path string) ([]string, error) {
 	return seeds, nil
 }
 
-// lookup is the Resolve of a Config that has none.
+// lookup is the default for Config.Resolve.
 func lookup(ctx context.Context, host string) ([]netip.Addr, error) {
 	return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 }

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// dns is a Resolve of fixed names.
+// dns returns a Config.Resolve function with a fixed table of names.
 func dns(names map[string][]string) func(context.Context, string) ([]netip.Addr, error) {
 	return func(_ context.Context, host string) ([]netip.Addr, error) {
 		var ips []netip.Addr

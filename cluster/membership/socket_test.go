@@ -28,7 +28,7 @@ func socketNode(tb testing.TB, name string, digit byte, seeds ...string) (m *Mem
 	return m, stop
 }
 
-// await returns when m's members satisfy cond. It is told of every change.
+// await waits until m's members satisfy cond, which it checks after every change.
 func await(tb testing.TB, m *Membership, what string, cond func(alive map[string]Member) bool) {
 	tb.Helper()
 	ctx, cancel := context.WithTimeout(tb.Context(), 20*time.Second)
@@ -58,7 +58,7 @@ func await(tb testing.TB, m *Membership, what string, cond func(alive map[string
 	}
 }
 
-// socketTrio starts three that know each other.
+// socketTrio starts three members that know each other.
 func socketTrio(tb testing.TB) (nodes []*Membership, stops []func()) {
 	first, stop := socketNode(tb, "alpha", 'a')
 	nodes, stops = []*Membership{first}, []func(){stop}
@@ -132,7 +132,7 @@ func TestABusyPortIsToldInOneLine(t *testing.T) {
 	t.Log(err)
 }
 
-// A peer that accepts and says nothing must not hold up the stop.
+// A peer that accepts a connection and stays silent must not delay shutdown.
 func TestAStopDoesNotWaitForASilentSeed(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -156,8 +156,8 @@ func TestAStopDoesNotWaitForASilentSeed(t *testing.T) {
 	}
 }
 
-// BenchmarkIdle tells what three members that have nothing to do cost together.
-// Run it with -benchtime=1x: an iteration is 15 s.
+// BenchmarkIdle measures the total CPU usage of three idle members. Run it with -benchtime=1x, because an iteration
+// takes 15 s.
 func BenchmarkIdle(b *testing.B) {
 	socketTrio(b)
 	for b.Loop() {
@@ -169,7 +169,7 @@ func BenchmarkIdle(b *testing.B) {
 	}
 }
 
-// cpu is the processor time of this process so far.
+// cpu returns the CPU time that this process has used.
 func cpu(tb testing.TB) time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {

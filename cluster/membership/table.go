@@ -9,15 +9,14 @@ import (
 
 // Limits of the table. Only nodes that have the gossip key can enter it.
 const (
-	maxMembers = 1024 // alive ones
-	maxGone    = 256  // last known ones; the one that is gone the longest makes room
+	maxMembers = 1024 // limit on live members
+	maxGone    = 256  // limit on departed members; the oldest is evicted
 )
 
-// table is this node's own view of the members, by ServerID. memberlist may hold
-// several processes of one node, the living and its predecessors; the table holds
-// the latest.
+// table is this node's view of the members, by ServerID. memberlist may hold several processes of one node, but the
+// table holds only the latest.
 type table struct {
-	changed chan struct{} // capacity 1: something changed since it was last emptied
+	changed chan struct{} // signals a change; capacity 1
 
 	mu      sync.Mutex
 	self    Member
@@ -98,7 +97,7 @@ func (t *table) alive(m Member) {
 	}
 	for id, e := range t.members {
 		if e.member.Name == m.Name && id != m.ID && !e.member.Alive {
-			delete(t.members, id) // its name has gone to another: it will not return
+			delete(t.members, id) // a new server has its name, so it will not return
 		}
 	}
 	m.Alive = true
@@ -110,7 +109,7 @@ func (t *table) alive(m Member) {
 	t.notify()
 }
 
-// answered takes in how long a member took to answer.
+// answered records a member's round-trip time.
 func (t *table) answered(id string, took time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -128,13 +127,13 @@ func (t *table) roundTrip(id string) time.Duration {
 	return 0
 }
 
-// gone takes in that a process has ended or cannot be reached.
+// gone records that a process has exited or is unreachable.
 func (t *table) gone(id string, epoch uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.members[id]
 	if e == nil || e.member.Epoch != epoch || !e.member.Alive {
-		return // a predecessor of the one in the table, or no news
+		return // an earlier process, or already known to be gone
 	}
 	e.member.Alive = false
 	e.gone = time.Now()
@@ -186,8 +185,7 @@ func (t *table) notify() {
 	}
 }
 
-// update changes what is known of this node itself. Members that are of another
-// cluster in its light leave the table.
+// update changes this node's own record, and removes the members that now belong to a different cluster.
 func (t *table) update(change func(self *Member)) Member {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -207,7 +205,7 @@ func (t *table) me() Member {
 	return t.self
 }
 
-// list returns all members, this node too, by ServerID.
+// list returns all members, including this node, sorted by ServerID.
 func (t *table) list() []Member {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -232,7 +230,7 @@ func (t *table) member(id string) (Member, bool) {
 	return Member{}, false
 }
 
-// others returns the other members by ServerID, and whether each left in peace.
+// others returns the other members by ServerID, including whether each left gracefully.
 func (t *table) others() map[string]entry {
 	t.mu.Lock()
 	defer t.mu.Unlock()

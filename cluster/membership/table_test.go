@@ -134,7 +134,7 @@ func TestMemberlistsOwnLinesStayAtDebug(t *testing.T) {
 	}
 }
 
-// Nodes of versions to come, and whatever else has the key.
+// Undecodable announcements may come from future versions, or from any other program that has the key.
 func TestUnreadableNodesAreRefused(t *testing.T) {
 	log := &lines{}
 	d := &delegate{table: newTable(member("alpha", 'a', 1, "")), log: newThrottledLog(slog.New(slog.NewTextHandler(log, nil)))}
@@ -155,8 +155,8 @@ func TestUnreadableNodesAreRefused(t *testing.T) {
 	}
 }
 
-// A seed of another cluster shows newcomers of its own, who have no cluster yet. Who met them
-// would draw them over.
+// A seed in another cluster may list joining nodes that have no cluster ID yet. Admitting them would pull them into
+// this cluster.
 func TestAnotherClustersNewcomersAreNotMet(t *testing.T) {
 	node := func(m Member) *memberlist.Node {
 		m.PeerAddr, m.AMQPAddr = "10.0.0.9:7947", "10.0.0.9:5672"

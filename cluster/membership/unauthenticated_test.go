@@ -33,7 +33,7 @@ func TestStrangersAreBounded(t *testing.T) {
 	if n, err := io.Copy(io.Discard, inside[0]); n != maxUnauthenticatedBytes || !errors.Is(err, errTooLong) {
 		t.Errorf("%d bytes read, %v", n, err)
 	}
-	for range 2 { // memberlist closes some twice
+	for range 2 { // memberlist closes some connections twice
 		inside[0].Close()
 	}
 	arrive()

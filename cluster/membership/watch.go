@@ -6,12 +6,12 @@ import (
 	"slices"
 )
 
-// EventKind is what happened to a member.
+// EventKind is the type of a membership change.
 type EventKind uint8
 
 const (
-	Joined  EventKind = iota + 1 // it is alive: new, or back
-	Updated                      // it is alive and announces something else
+	Joined  EventKind = iota + 1 // the member is new or has returned
+	Updated                      // the member is alive and its metadata has changed
 	Left                         // it sent a leave notice and is gone
 	Dead                         // it is gone, or cannot be reached
 )
@@ -31,18 +31,18 @@ func (k EventKind) String() string {
 	return "unknown"
 }
 
-// Event is a change of one other member, as known after it. A process that was
-// replaced by a later one of the same node is Dead before that one is Joined.
+// Event describes a change to another member, with its state after the change. When a node restarts, Dead for the old
+// process comes before Joined for the new one.
 type Event struct {
 	Kind   EventKind
 	Member Member
 }
 
-// watcher gets the differences between what it has seen and what there is, so one
-// that is slow misses steps in between but never the outcome, and nothing queues up.
+// watcher receives the differences between the state that it last saw and the current state. A slow watcher misses
+// intermediate states but never the final one, and no events queue up.
 type watcher struct {
 	listener func(Event)
-	seen     map[string]Member // alive ones; owned by the dispatching goroutine
+	seen     map[string]Member // live members; owned by the dispatching goroutine
 }
 
 // Watch calls listener for every other live member, and then for every change. Calls are made one at a time and

@@ -20,7 +20,7 @@ const (
 	MaxChannels    = "max-channels"
 )
 
-// access applies what says who may do what.
+// access applies the commands that change users, permissions and user limits.
 func (s *state) access(index uint64, c *pb.MetaCommand, eff *effects) error {
 	switch body := c.GetBody().(type) {
 	case *pb.MetaCommand_PutUser:
@@ -113,10 +113,10 @@ func (s *state) setUserLimits(l *pb.MetaUserLimits) error {
 	return nil
 }
 
-// ErrInvalid says that a command asked for what cannot be.
+// ErrInvalid means that a command has an invalid argument.
 var ErrInvalid = errors.New("invalid")
 
-// PutUser creates a user or replaces one, but for its limits.
+// PutUser creates or replaces a user. The user's limits are unchanged.
 func (m *Meta) PutUser(ctx context.Context, u auth.User) error {
 	if u.Name == "" {
 		return fmt.Errorf("the user name must not be empty: %w", ErrInvalid)
@@ -129,7 +129,7 @@ func (m *Meta) DeleteUser(ctx context.Context, name string) error {
 	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_DeleteUser{DeleteUser: name}})
 }
 
-// SetPermission says what a user may do in a vhost.
+// SetPermission sets a user's permissions in a vhost.
 func (m *Meta) SetPermission(ctx context.Context, p auth.Permission) error {
 	if err := checkExpressions(p.Configure, p.Write, p.Read); err != nil {
 		return err
@@ -137,7 +137,7 @@ func (m *Meta) SetPermission(ctx context.Context, p auth.Permission) error {
 	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_PutPermission{PutPermission: permissionToProto(p)}})
 }
 
-// ClearPermission takes a user's access to a vhost away.
+// ClearPermission revokes a user's access to a vhost.
 func (m *Meta) ClearPermission(ctx context.Context, user, vhost string) error {
 	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_DeletePermission{
 		DeletePermission: &pb.MetaPermission{User: user, Vhost: vhost}}})
@@ -151,13 +151,13 @@ func (m *Meta) SetTopicPermission(ctx context.Context, p auth.TopicPermission) e
 	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_PutTopicPermission{PutTopicPermission: topicToProto(p)}})
 }
 
-// ClearTopicPermission ends that, for one exchange or, with exchange "", for all of the vhost.
+// ClearTopicPermission removes a user's topic permission for one exchange, or for the whole vhost if exchange is empty.
 func (m *Meta) ClearTopicPermission(ctx context.Context, user, vhost, exchange string) error {
 	return m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_DeleteTopicPermission{
 		DeleteTopicPermission: &pb.MetaTopicPermission{User: user, Vhost: vhost, Exchange: exchange}}})
 }
 
-// SetUserLimits replaces a user's limits. What is missing or negative is not limited.
+// SetUserLimits replaces a user's limits. A missing or negative value means unlimited.
 func (m *Meta) SetUserLimits(ctx context.Context, user string, limits map[string]int64) error {
 	for name := range limits {
 		if name != MaxConnections && name != MaxChannels && !slices.Contains(topology.Quotas(), name) {
@@ -173,8 +173,8 @@ func (m *Meta) SetUserLimits(ctx context.Context, user string, limits map[string
 		SetUserLimits: &pb.MetaUserLimits{User: user, Limits: limits}}})
 }
 
-// checkExpressions is the proposer's part: what is stored is compiled where it is
-// used, and what cannot be compiled there grants nothing.
+// checkExpressions validates regular expressions before they are proposed. Stored expressions are compiled where they
+// are used, and one that fails to compile there grants nothing.
 func checkExpressions(expressions ...string) error {
 	for _, e := range expressions {
 		if err := auth.CheckExpression(e); err != nil {
@@ -203,7 +203,7 @@ func (m *Meta) Users() (list []auth.User) {
 	return list
 }
 
-// Permission finds what a user may do in a vhost.
+// Permission returns a user's permissions in a vhost.
 func (m *Meta) Permission(user, vhost string) (p auth.Permission, ok bool) {
 	m.fsm.view(func(s *state) { p, ok = s.permissions[permissionKey{user, vhost}] })
 	return p, ok
@@ -227,7 +227,7 @@ func (m *Meta) TopicPermissions() (list []auth.TopicPermission) {
 	return list
 }
 
-// UserLimits are a user's limits. They must not be changed.
+// UserLimits returns a user's limits. The caller must not modify the map.
 func (m *Meta) UserLimits(user string) (limits map[string]int64) {
 	m.fsm.view(func(s *state) { limits = s.limits[user] })
 	return limits

@@ -12,17 +12,17 @@ import (
 )
 
 const (
-	appendQueue    = 256 // batches that wait at the leader; more wait at their senders
+	appendQueue    = 256 // batches queued at the leader; further senders block
 	entryBatches   = 64
 	entryBytes     = 256 << 10
 	enqueueTimeout = time.Second
 )
 
-// errNotLeader says that nothing was appended.
+// errNotLeader guarantees that nothing was appended.
 var errNotLeader = errors.New("this node is not the meta group leader")
 
-// appender makes log entries at the leader: what arrives while one entry is being
-// committed goes into the next. See gather.go.
+// appender builds log entries on the leader. Batches that arrive while one entry is being committed go into the next.
+// See gather.go.
 type appender struct {
 	self  string
 	calls *calls
@@ -38,8 +38,8 @@ func newAppender(self string, c *calls) *appender {
 	return &appender{self: self, calls: c, queue: make(chan appendRequest, appendQueue)}
 }
 
-// append returns nil when the batch is committed and applied here, errNotLeader
-// when it surely never will be by this call. Any other error leaves it open.
+// append returns nil once the batch is committed and applied on this node. errNotLeader means that this call has
+// certainly not appended it. After any other error the outcome is unknown.
 func (a *appender) append(ctx context.Context, b *pb.MetaBatch) error {
 	if err := checkBatch(b); err != nil {
 		return err
@@ -58,7 +58,7 @@ func (a *appender) append(ctx context.Context, b *pb.MetaBatch) error {
 	}
 }
 
-// checkBatch refuses what replicas could not apply: after the append it is too late.
+// checkBatch rejects a batch that replicas could not apply. It must run before the batch is appended.
 func checkBatch(b *pb.MetaBatch) error {
 	if b.GetOrigin() == "" || len(b.GetCommands()) == 0 || len(b.GetCommands()) > maxBatchLength {
 		return fmt.Errorf("invalid batch of %d commands from node %q", len(b.GetCommands()), b.GetOrigin())

@@ -24,21 +24,20 @@ func (m *Meta) Apply(ctx context.Context, c topology.Command) (topology.Result, 
 	return result, cmp.Or(m.AwaitVisible(ctx, index), err)
 }
 
-// Propose is Apply that returns when this node has applied the definition, with
-// its index in the log.
+// Propose is like Apply, but waits only for this node to apply the command. It also returns the log index.
 func (m *Meta) Propose(ctx context.Context, c topology.Command) (topology.Result, uint64, error) {
 	out := m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Topology{Topology: topology.EncodeCommand(m.cfg.Limits.Attach(c))}})
 	return out.result, out.index, out.err
 }
 
-// SetReplicas reports, by a group's leader, which replicas the group has, and term and
-// index of its log by which that is so.
+// SetReplicas records a group's current replicas. The group's leader calls it, with the term and index of the group's
+// log at which that configuration holds.
 func (m *Meta) SetReplicas(ctx context.Context, group uint64, replicas []string, term, index uint64) error {
 	return m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_SetReplicas{
 		SetReplicas: &pb.MetaSetReplicas{Group: group, Replicas: replicas, Term: term, Index: index}}}).err
 }
 
-// propose waits until this node has applied the command.
+// propose submits a command and waits until this node has applied it.
 func (m *Meta) propose(ctx context.Context, c *pb.MetaCommand) outcome {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.ApplyTimeout)
 	defer cancel()
@@ -58,7 +57,7 @@ func (m *Meta) await(ctx context.Context, prop *proposal) outcome {
 	}
 	m.proposals.abandon(prop)
 	select {
-	case out := <-prop.done: // just now
+	case out := <-prop.done: // it completed at the last moment
 		return out
 	default:
 	}
@@ -68,7 +67,7 @@ func (m *Meta) await(ctx context.Context, prop *proposal) outcome {
 	return outcome{err: fmt.Errorf("%w: the meta group leader is not responding (%w)", ErrUnavailable, ctx.Err())}
 }
 
-// send hands a batch to the leader, wherever that is.
+// send passes a batch to the leader, which may be this node.
 func (m *Meta) send(ctx context.Context, b *pb.MetaBatch) error {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
@@ -91,8 +90,8 @@ func (m *Meta) send(ctx context.Context, b *pb.MetaBatch) error {
 	return err
 }
 
-// cancelWhenDeposed ends a call to a leader that hangs as soon as another is known.
-// It ends with the call.
+// cancelWhenDeposed cancels a hung call to the leader as soon as another leader is known. It returns when the call
+// ends.
 func (m *Meta) cancelWhenDeposed(ctx context.Context, cancel context.CancelFunc, leader string) {
 	tick := time.NewTicker(leaderPollInterval)
 	defer tick.Stop()

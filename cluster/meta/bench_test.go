@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Declares through a follower, visible on all three nodes: BoltDB and its fsyncs
-// are real, the network is memory.
+// BenchmarkDeclare declares through a follower and waits until all three nodes see the result. BoltDB and its fsyncs
+// are real, and the network is in memory.
 func BenchmarkDeclare(b *testing.B) {
 	for _, clients := range []int{1, 16, 128} {
 		b.Run(fmt.Sprintf("clients=%d", clients), func(b *testing.B) {
@@ -20,7 +20,7 @@ func BenchmarkDeclare(b *testing.B) {
 			c.awaitVoters(3)
 			m := c.follower().running()
 			var next atomic.Uint64
-			b.SetParallelism(max(1, clients/runtime.GOMAXPROCS(0))) // at least one for each processor
+			b.SetParallelism(max(1, clients/runtime.GOMAXPROCS(0))) // at least one per CPU core
 			b.ResetTimer()
 			b.RunParallel(func(p *testing.PB) {
 				for p.Next() {

@@ -22,8 +22,7 @@ const (
 	discoveryTime        = 5 * time.Second // for gossip to find other nodes through the seeds
 )
 
-// bind returns when the node belongs to a cluster: one that it found formed, or
-// one that it formed itself.
+// bind returns once the node has joined an existing cluster or formed a new one.
 func (m *Meta) bind(ctx context.Context) error {
 	var reported time.Time
 	m.began = time.Now()
@@ -58,8 +57,8 @@ func newClusterID() string {
 	return hex.EncodeToString(id[:])
 }
 
-// bindOnce joins a cluster among those seen or, if it is for this node to do so,
-// tries to form one.
+// bindOnce joins the cluster of the nodes in seen. If there is none and this node is the candidate, it tries to form
+// one.
 func (m *Meta) bindOnce(ctx context.Context, seen []*pb.MetaStatusResponse) (bool, error) {
 	if id, err := formedCluster(seen); id != "" || err != nil {
 		if err != nil {
@@ -141,8 +140,8 @@ func formedCluster(seen []*pb.MetaStatusResponse) (string, error) {
 	return id, nil
 }
 
-// candidacy reports whether this node has the smallest name among the fresh nodes
-// that are expected, and who the others are.
+// candidacy reports whether this node should form the cluster, because it has the smallest name among the expected new
+// nodes. It also returns the other nodes.
 func (m *Meta) candidacy(seen []*pb.MetaStatusResponse) ([]string, bool) {
 	expect, late := m.cfg.Expect, false
 	if expect == 1 && m.cfg.Seeded {

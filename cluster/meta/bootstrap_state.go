@@ -39,7 +39,7 @@ type bootstrapState struct {
 
 	mu      sync.Mutex
 	stored  *pb.MetaLedger
-	attempt uint64 // in this epoch
+	attempt uint64 // number of the latest attempt in this process epoch
 	running bool   // the attempt is in progress or has succeeded
 }
 
@@ -167,7 +167,7 @@ func (l *bootstrapState) release(s *pb.MetaStatusResponse) error {
 	return l.store(&pb.MetaLedger{})
 }
 
-// try begins an attempt to form a cluster, unless the node is bound otherwise.
+// try begins an attempt to form a cluster, unless the node is already committed to a cluster or to an attempt.
 func (l *bootstrapState) try() (*pb.MetaAttempt, bool) {
 	defer l.lockWrites()()
 	if l.running || l.stored.GetClusterId() != "" || l.stored.GetLost() || l.stored.GetPromisedTo() != "" {
@@ -177,7 +177,7 @@ func (l *bootstrapState) try() (*pb.MetaAttempt, bool) {
 	return &pb.MetaAttempt{Epoch: l.epoch, Number: l.attempt}, true
 }
 
-// stop ends the attempt for good.
+// stop permanently abandons the current attempt.
 func (l *bootstrapState) stop() {
 	defer l.lockWrites()()
 	l.setRunning(l.attempt, false)

@@ -28,11 +28,11 @@ func forSeeds(t *testing.T, f func(t *testing.T, c *simCluster, rng *rand.Rand))
 	}
 }
 
-// The nodes start in any order, links come and go, nodes are killed and started
-// again: when all is well at last, all are in one cluster, and there never was another.
+// Nodes start in any order, links fail and heal, and nodes are killed and restarted. When the faults end, all nodes are
+// in one cluster, and no other cluster has ever existed.
 func TestOneClusterIsFormedWhateverHappens(t *testing.T) {
 	forSeeds(t, func(t *testing.T, c *simCluster, rng *rand.Rand) {
-		names := []string{"a", "b", "c", "d", "e"}[:3+rng.IntN(3)] // 5 nodes that expect 3: any two sets of 3 meet
+		names := []string{"a", "b", "c", "d", "e"}[:3+rng.IntN(3)] // up to 5 nodes that expect 3, so any two sets of 3 overlap
 		for _, name := range names {
 			c.add(name, nil)
 		}
@@ -100,7 +100,7 @@ func TestOneExpectedNodeFormsAloneAndOthersJoin(t *testing.T) {
 	})
 }
 
-// Each of these nodes would do alone, but they were told where others may be.
+// Each node could form a cluster alone, but has seeds and so looks for other nodes first.
 func TestSeededNodesLookAroundBeforeOneFormsAlone(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		change := func(cfg *Config) { cfg.Expect, cfg.Seeded = 1, true }

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// slowFSM applies an entry a second.
+// slowFSM applies one entry per second.
 type slowFSM struct{ raft.FSM }
 
 func (slowFSM) Apply(*raft.Log) any {
@@ -18,8 +18,7 @@ func (slowFSM) Apply(*raft.Log) any {
 	return nil
 }
 
-// What is committed while a node stops is answered: whoever waited for it would keep
-// the node from stopping.
+// A call that commits while the node is stopping still completes. Otherwise its caller would block the shutdown.
 func TestNobodyIsLeftWithoutAnAnswerWhenRaftStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()

@@ -29,8 +29,8 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// simCluster is a cluster in one synctest bubble: real Raft on its in-memory
-// transport, real gRPC on bufconn, links that can be cut, disks that survive.
+// simCluster is a cluster in one synctest bubble. It runs real Raft on the in-memory transport and real gRPC on
+// bufconn. Its links can be cut, and its disks survive restarts.
 type simCluster struct {
 	t   testing.TB
 	log *slog.Logger
@@ -39,9 +39,9 @@ type simCluster struct {
 	nodes    map[string]*simNode // by ServerID
 	cut      map[[2]string]bool
 	clusters map[string]bool // every cluster id that any node ever wrote
-	latency  time.Duration   // most of each way of a call, and of a write of the ledger
+	latency  time.Duration   // maximum delay of each direction of a call, and of a bootstrap state write
 	lazy     atomic.Bool     // see obey
-	unaware  atomic.Bool     // gossip takes all for alive
+	unaware  atomic.Bool     // gossip reports every node as alive
 }
 
 type simNode struct {
@@ -58,17 +58,17 @@ type simNode struct {
 	conns     map[string]*grpc.ClientConn
 	cancel    context.CancelFunc
 	ended     chan error
-	seen      uint64 // the process that the others saw to end
+	seen      uint64 // epoch of the process whose exit the others have observed
 }
 
-// sawEnd has the others see that the present process ends.
+// sawEnd makes the other nodes observe the exit of the current process.
 func (n *simNode) sawEnd() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.seen = n.epoch
 }
 
-// simDisk keeps what a node wrote until the instant of its crash.
+// simDisk keeps a node's writes up to the instant of its crash.
 type simDisk struct {
 	*raft.InmemStore
 	snapshots raft.SnapshotStore
@@ -105,8 +105,8 @@ func (d *simDisk) DeleteRange(first, last uint64) error {
 	return d.write(func() error { return d.InmemStore.DeleteRange(first, last) })
 }
 
-// Set never fails: Raft panics when a term or a vote does. In a crash, such a write
-// was just in time.
+// Set never fails, because Raft panics if it cannot store a term or a vote. A write during a crash counts as having
+// completed just before it.
 func (d *simDisk) Set(key, value []byte) error {
 	d.delay()
 	d.written(key, value)
@@ -119,8 +119,7 @@ func (d *simDisk) setCrashed(crashed bool) {
 	d.crashed = crashed
 }
 
-// simSnapshots shows a snapshot when it is whole, which raft.InmemSnapshotStore
-// does not wait for.
+// simSnapshots lists a snapshot only once it is complete, unlike raft.InmemSnapshotStore.
 type simSnapshots struct {
 	mu   sync.Mutex
 	last *simSnapshot
@@ -281,7 +280,7 @@ func (n *simNode) stop() error {
 	return <-n.ended
 }
 
-// process is the epoch of the process that runs, or ran last.
+// process returns the epoch of the current or most recent process.
 func (n *simNode) process() uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -334,7 +333,7 @@ func (c *simCluster) setLatency(most time.Duration) {
 	c.latency = most
 }
 
-// isolate cuts the nodes off from all others; no nodes heals everything.
+// isolate partitions the given nodes from all others. Without arguments, it heals all links.
 func (c *simCluster) isolate(side ...*simNode) {
 	c.mu.Lock()
 	clear(c.cut)
@@ -349,7 +348,7 @@ func (c *simCluster) isolate(side ...*simNode) {
 	c.connect()
 }
 
-// cutRandomly cuts each link, in both directions, with the probability.
+// cutRandomly cuts each link, in both directions, with probability p.
 func (c *simCluster) cutRandomly(rng *rand.Rand, p float64) {
 	nodes := c.list()
 	c.mu.Lock()
@@ -366,7 +365,7 @@ func (c *simCluster) cutRandomly(rng *rand.Rand, p float64) {
 	c.connect()
 }
 
-// connect makes the Raft transports follow the links.
+// connect updates the Raft transports to match the state of the links.
 func (c *simCluster) connect() {
 	nodes := c.list()
 	for _, a := range nodes {
@@ -442,7 +441,7 @@ func (n *simNode) Conn(id string) (*grpc.ClientConn, error) {
 	return conn, err
 }
 
-// simulate runs a test in virtual time and stops what it started.
+// simulate runs a test in virtual time and then stops all nodes.
 func simulate(t *testing.T, f func(t *testing.T, c *simCluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newSimCluster(t)
@@ -480,7 +479,7 @@ func (c *simCluster) awaitReady(within time.Duration) {
 	})
 }
 
-// awaitVoters waits until the group has so many voters.
+// awaitVoters waits until the group has count voters.
 func (c *simCluster) awaitVoters(count int) {
 	c.t.Helper()
 	eventually(c.t, 60*time.Second, fmt.Sprintf("%d voters", count), func() bool {

@@ -66,8 +66,7 @@ func (s *state) snapshot() ([]byte, error) {
 	return encode(p)
 }
 
-// restoreState reads a snapshot, unless it is of a level that is not known: what else is in it
-// may mean anything then.
+// restoreState decodes a snapshot. It rejects one with an unsupported level, whose content it could misinterpret.
 func restoreState(b []byte, known uint64) (*state, error) {
 	var p pb.MetaSnapshot
 	if err := decode(b, &p); err != nil {

@@ -20,15 +20,13 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 )
 
-// ErrUnavailable says that a command was not seen to be applied in time. It may
-// have been, or may come to be.
+// ErrUnavailable means that a command timed out. It may have been applied, or may be applied later.
 var ErrUnavailable = errors.New("cluster metadata is not available")
 
-// ErrNoQuorum is the ErrUnavailable of a node that sees no meta leader: too few
-// nodes can be reached.
+// ErrNoQuorum wraps ErrUnavailable. It means that the node knows no meta leader, because too few nodes are reachable.
 var ErrNoQuorum = fmt.Errorf("%w: no majority of nodes is reachable", ErrUnavailable)
 
-// ErrNotFound says that a command named what does not exist.
+// ErrNotFound means that a command refers to an object that does not exist.
 var ErrNotFound = errors.New("not found")
 
 // Member is a node as membership sees it.
@@ -37,28 +35,27 @@ type Member struct {
 	Name  string
 	Epoch uint64
 	Alive bool
-	Ended bool // the process was seen to end: it is not just silent
+	Ended bool // the process is known to have exited, and is not merely silent
 }
 
-// Conns gives connections to nodes by their ServerIDs; it works for nodes of no
-// cluster too, since those are what a bootstrap speaks to.
+// Conns provides connections to nodes by ServerID. It must also reach nodes that have no cluster yet, for bootstrap.
 type Conns interface {
 	Conn(serverID string) (*grpc.ClientConn, error)
 }
 
-// Stores is where the group keeps itself.
+// Stores holds the group's persistent state.
 type Stores struct {
 	Log       raft.LogStore
 	Stable    raft.StableStore
 	Snapshots raft.SnapshotStore
 }
 
-// Config is what the meta group needs. Fields without a default are required.
+// Config configures the meta group. Fields without a default are required.
 type Config struct {
-	Self Node // this node as it registers itself; Joined is ignored; Level is level.Known by default
+	Self Node // this node's registration; Joined is ignored, and Level defaults to level.Known
 
-	// Expect is the number of fresh nodes that form a cluster together; 1: this
-	// node forms one alone unless it sees a formed one; 0: it only ever joins.
+	// Expect is the number of new nodes that form a cluster together. With 1, this node forms a cluster alone unless it
+	// finds an existing one. With 0, it only joins.
 	Expect int
 	// Seeded means that seed nodes are configured. The node then waits for gossip to discover other nodes, and
 	// forms the cluster together with the new nodes that it finds instead of alone.
@@ -67,7 +64,7 @@ type Config struct {
 	Stores    Stores
 	Transport raft.Transport // Raft addresses are ServerIDs
 	Conns     Conns
-	Members   func() []Member // this node may be among them
+	Members   func() []Member // may include this node
 	// Replica queries a node for the status of its replica of a queue group. If it is nil, no group can be
 	// recovered by force.
 	Replica func(ctx context.Context, serverID string, group uint64) (peer.Replica, error)
@@ -83,22 +80,22 @@ type Config struct {
 	// Began, if set, is called when this node has formed a cluster with them.
 	Began func()
 
-	Limits     topology.Limits  // that definitions made at this node are judged by; the same on all nodes
+	Limits     topology.Limits  // limits for definitions created through this node; the same on all nodes
 	MQTTLimits mqttstate.Limits // for the MQTT commands of this node; the same on all nodes
 
-	GroupsPerNode int // queue groups of Replicas replicas that a node brings; default 4
-	Replicas      int // of a queue group; default 3
-	MaxVoters     int // of the meta group; default 5
+	GroupsPerNode int // queue groups of the default size per node; default 4
+	Replicas      int // replicas per queue group; default 3
+	MaxVoters     int // maximum voters in the meta group; default 5
 
-	ApplyTimeout    time.Duration // until a command fails; default 4.5 s, inside the 5 s that clients are promised
+	ApplyTimeout    time.Duration // command timeout; default 4.5 s, within the 5 s promised to clients
 	VisibleTimeout  time.Duration // the longest wait for other nodes to apply a change; default and minimum 1 s, the bound of a lease
 	StallTimeout    time.Duration // a disk operation that takes longer ends Run; default 60 s
-	DropAfter       time.Duration // a silent node's transient queues are dropped; default 10 s
-	ReplaceAfter    time.Duration // a dead voter is replaced; default 30 s
-	RebuildAfter    time.Duration // a dead node's replicas are made elsewhere; default 10 min; negative: never
-	ForgetAfter     time.Duration // a dead node is forgotten; default 0: never
-	SnapshotBytes   int           // log bytes that make a snapshot worth while; default 4 MiB
-	TrailingEntries uint64        // kept behind a snapshot; default 2048
+	DropAfter       time.Duration // delay before a silent node's transient queues are dropped; default 10 s
+	ReplaceAfter    time.Duration // delay before a dead voter is replaced; default 30 s
+	RebuildAfter    time.Duration // delay before a dead node's replicas are rebuilt elsewhere; default 10 min, never if negative
+	ForgetAfter     time.Duration // delay before a dead node is forgotten; the default, 0, means never
+	SnapshotBytes   int           // log growth that triggers a snapshot; default 4 MiB
+	TrailingEntries uint64        // entries kept after taking a snapshot; default 2048
 
 	// Events, if set, receives the events of the changes that this node proposes.
 	Events events.Publisher
@@ -111,7 +108,7 @@ type Config struct {
 	ClockReady <-chan struct{}
 }
 
-// Validate reports what is missing or wrong.
+// Validate reports the first missing or invalid field.
 func (c *Config) Validate() error {
 	switch {
 	case c.Self.ID == "" || c.Self.Name == "":

@@ -14,8 +14,8 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// obey does what the groups' leaders do: it makes the replicas what they shall be, and
-// reports it, until the test ends. A group without a majority has none, and while c.lazy they do nothing.
+// obey simulates the queue groups' leaders until the test ends: it reports each group's target as its replicas. It
+// skips groups without a majority, and does nothing while c.lazy is set.
 func (c *simCluster) obey(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -42,8 +42,8 @@ func (c *simCluster) obey(t *testing.T) {
 	}()
 }
 
-// amiss says what is wrong with the placement on the nodes of these names, as one of
-// them sees it; "" when they share all groups evenly and nothing is left of others.
+// amiss describes the first placement problem that m sees. It returns "" if the named nodes share all groups evenly and
+// no trace of other nodes remains.
 func amiss(m *Meta, groups int, names ...string) string {
 	nodes := m.Nodes()
 	ids := make(map[string]string)
@@ -83,7 +83,7 @@ func amiss(m *Meta, groups int, names ...string) string {
 	return ""
 }
 
-// comes waits until all nodes of these names see the placement as it should be.
+// comes waits until all the named nodes see a correct placement.
 func (c *simCluster) comes(t *testing.T, groups int, names ...string) {
 	t.Helper()
 	why := "nobody leads"
@@ -138,13 +138,13 @@ func TestNodesComeAndGo(t *testing.T) {
 			}
 			c.comes(t, 20, []string{"a", "b", "c", "d"}[:4-i]...)
 		}
-		// Whoever comes takes over what the others have too many of.
+		// New nodes take over the surplus groups of the others.
 		c.addAll(nil, "f", "g")
 		c.comes(t, 20, "a", "b", "c", "f", "g")
 	})
 }
 
-// endsForgotten waits until a node ends because the cluster has forgotten it.
+// endsForgotten waits until a node stops because the cluster has forgotten it.
 func (n *simNode) endsForgotten(t *testing.T) {
 	t.Helper()
 	select {
@@ -178,7 +178,7 @@ func TestForgottenNodeCannotComeBack(t *testing.T) {
 	})
 }
 
-// Who is forgotten while nobody reaches it hears of that when the others are in sight again.
+// A node that is forgotten while it is partitioned finds out when the partition heals.
 func TestANodeThatWasForgottenWhileCutOffEnds(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.obey(t)
@@ -201,8 +201,7 @@ func TestANodeThatWasForgottenWhileCutOffEnds(t *testing.T) {
 	})
 }
 
-// A node that comes back with an empty disk is another server, and nothing is left of
-// the one it was.
+// A node that returns with an empty disk is a new server, and the old server is removed completely.
 func TestWipedNodeLeavesNoGhost(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.obey(t)
@@ -264,7 +263,7 @@ func TestReplicasOfALostNodeAreMadeElsewhere(t *testing.T) {
 	}
 }
 
-// With three nodes nobody can take over: the lost node's replicas wait for it.
+// With three nodes there is no spare node, so the lost node keeps its replicas.
 func TestReplicasWaitWhileNobodyCanTakeThem(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.obey(t)
@@ -323,7 +322,7 @@ func TestNothingIsPlacedOnADrainedNode(t *testing.T) {
 			t.Errorf("the drained node holds %d replicas, %d before", now, before)
 		}
 		d.stop()
-		d.start() // a node that starts serves
+		d.start() // a restart ends maintenance mode
 		eventually(t, 20*time.Second, "it is not drained any more", func() bool {
 			n, ok := c.named("a").running().Node(d.id())
 			return ok && !n.Drained && n.Epoch == 2
@@ -353,7 +352,7 @@ func TestReportsOfEarlierLeadersArePassedOver(t *testing.T) {
 	}
 }
 
-// A node without which messages cannot be had any more is forgotten only by force.
+// A node whose removal would make messages unavailable can be forgotten only by force.
 func TestANodeThatIsNeededIsNotForgotten(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.obey(t)
@@ -375,7 +374,7 @@ func TestANodeThatIsNeededIsNotForgotten(t *testing.T) {
 	})
 }
 
-// A replica that was to come to a node which dies before is made elsewhere soon.
+// If a node dies before it has received a new replica, the replica is soon placed elsewhere.
 func TestReplicasThatDidNotComeAreMadeElsewhere(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.addAll(nil, "a", "b", "c")

@@ -21,7 +21,7 @@ func (m *Meta) declare(t *testing.T, name string, group uint64) {
 	}
 }
 
-// Nodes that join get leaders of the queues that are there already, and then nothing moves any more.
+// New nodes take over leadership for a share of the existing queues, and then the placement is stable.
 func TestNodesThatJoinLeadTheirShareOfTheQueues(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.obey(t)
@@ -62,7 +62,7 @@ func TestNodesThatJoinLeadTheirShareOfTheQueues(t *testing.T) {
 	})
 }
 
-// Who leads a group because an operator said so leads it until there is to be a balance again.
+// A leader that an operator has chosen stays until Rebalance is called.
 func TestAnOperatorsLeaderStays(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.obey(t)
@@ -88,7 +88,7 @@ func TestAnOperatorsLeaderStays(t *testing.T) {
 			t.Errorf("%s leads, not %s", leads(chosen), b)
 		}
 
-		// Both are to stay where they are, until there is to be a balance.
+		// Pin both groups to b until the next Rebalance.
 		if err := errors.Join(m.Lead(t.Context(), other, "b"), m.Lead(t.Context(), chosen, "b")); err != nil {
 			t.Fatal(err)
 		}
@@ -103,12 +103,12 @@ func TestAnOperatorsLeaderStays(t *testing.T) {
 	})
 }
 
-// When many groups lack replicas, they get them a few groups at a time, however long that takes, unless nothing comes.
+// When many groups lack replicas, only a few move at a time, however long that takes. A stuck move frees its slot.
 func TestFewGroupsMoveAtOnce(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.obey(t)
-		var filled atomic.Bool              // as far as it will ever be
-		var began atomic.Pointer[time.Time] // the process of whoever is filled
+		var filled atomic.Bool              // the new replicas make no further progress
+		var began atomic.Pointer[time.Time] // start time of the receiving process
 		start := func() { now := time.Now(); began.Store(&now) }
 		start()
 		c.addAll(func(cfg *Config) {
@@ -144,7 +144,7 @@ func TestFewGroupsMoveAtOnce(t *testing.T) {
 			if count := moving(); count != movesAtOnce {
 				t.Errorf("%d groups get new replicas while %d are being filled, want no more", count, movesAtOnce)
 			}
-			start() // it has to get everything again
+			start() // after a restart, the transfer begins from zero
 		}
 		filled.Store(true)
 		time.Sleep(moveTime + 2*movePollInterval)
@@ -156,7 +156,7 @@ func TestFewGroupsMoveAtOnce(t *testing.T) {
 	})
 }
 
-// A group has as many replicas as the policies of its queues want, as far as there are nodes.
+// A group has as many replicas as its queues' policies request, up to the number of nodes.
 func TestAGroupFollowsItsQueuesPolicies(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.obey(t)
@@ -179,7 +179,7 @@ func TestAGroupFollowsItsQueuesPolicies(t *testing.T) {
 	})
 }
 
-// Of a node that leads too many groups others take those that nobody has chosen it for.
+// When a node leads too many groups, only those that no operator has pinned to it are reassigned.
 func TestChosenLeadersAreNoSurplus(t *testing.T) {
 	keeper := &leaderState{m: &Meta{cfg: Config{Replicas: 1, GroupsPerNode: 1}}}
 	var v view

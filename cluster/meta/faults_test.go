@@ -27,15 +27,15 @@ func (h *history) watch(changes []topology.Change) {
 	for _, c := range changes {
 		switch c.Kind {
 		case topology.Reset:
-			clear(h.added) // a restart or a snapshot: the log is told again, or skipped
+			clear(h.added) // after a restart or a snapshot, entries are replayed or skipped
 		case topology.QueueAdded:
 			h.added[c.Queue.Name]++
 		}
 	}
 }
 
-// Under lost answers, partitions, kills and snapshots each command takes effect at
-// most once, what was answered stays, and all nodes end with the same state.
+// Despite lost responses, partitions, kills and snapshots, each command takes effect at most once, acknowledged changes
+// persist, and all nodes converge.
 func TestCommandsTakeEffectOnceUnderFaults(t *testing.T) {
 	forSeeds(t, func(t *testing.T, c *simCluster, rng *rand.Rand) {
 		nodes := c.addAll(func(cfg *Config) { cfg.SnapshotBytes, cfg.TrailingEntries = 2000, 5 }, "a", "b", "c")
@@ -52,7 +52,7 @@ func TestCommandsTakeEffectOnceUnderFaults(t *testing.T) {
 			clients.Go(func() { kept[i], gone[i] = declareAndDelete(t, ctx, nodes, i, rand.New(rand.NewPCG(uint64(i), 2))) })
 		}
 		for range 12 {
-			switch n := nodes[1+rng.IntN(2)]; { // the watched one lives
+			switch n := nodes[1+rng.IntN(2)]; { // never kill the watched node
 			case n.running() == nil:
 				n.start()
 			case rng.IntN(2) == 0:
@@ -72,7 +72,7 @@ func TestCommandsTakeEffectOnceUnderFaults(t *testing.T) {
 			}
 		}
 		c.awaitReady(60 * time.Second)
-		for i := 0; ; i++ { // an answer is lost when a snapshot brings its command
+		for i := 0; ; i++ { // retry, because the result is lost if the command arrives in a snapshot
 			_, err := watched.running().Apply(t.Context(), declare(fmt.Sprint("last", i)))
 			if err == nil {
 				break
@@ -107,8 +107,8 @@ func TestCommandsTakeEffectOnceUnderFaults(t *testing.T) {
 	})
 }
 
-// declareAndDelete declares names, each once, and deletes every second one, until
-// ctx ends. It reports what surely is there and what surely is not.
+// declareAndDelete declares queues with unique names and deletes every second one, until ctx is canceled. It returns
+// the names that must exist and those that must not.
 func declareAndDelete(t *testing.T, ctx context.Context, nodes []*simNode, client int, rng *rand.Rand) (kept, gone []string) {
 	for i := 0; ctx.Err() == nil; i++ {
 		time.Sleep(time.Duration(rng.IntN(40)+1) * time.Millisecond) // else virtual time may stand still
@@ -143,7 +143,7 @@ func snapshotOf(t *testing.T, n *simNode) (b []byte) {
 	n.running().fsm.view(func(s *state) {
 		var err error
 		copied := *s
-		copied.applied = 0 // a configuration entry counts, if it was seen
+		copied.applied = 0 // depends on whether the node saw a configuration entry
 		if b, err = copied.snapshot(); err != nil {
 			t.Fatal(err)
 		}
@@ -151,7 +151,7 @@ func snapshotOf(t *testing.T, n *simNode) (b []byte) {
 	return b
 }
 
-// noSnapshots is a store that takes none, and says when it was asked to.
+// noSnapshots is a store that fails every snapshot and reports the time of each attempt.
 type noSnapshots struct {
 	simSnapshots
 	asked chan time.Time
@@ -165,7 +165,7 @@ func (s *noSnapshots) Create(raft.SnapshotVersion, uint64, uint64, raft.Configur
 	return nil, errCrashed
 }
 
-// Each attempt that fails is an error in the log.
+// Retries must be infrequent, because each failed attempt logs an error.
 func TestASnapshotThatFailsIsTriedEveryTenSeconds(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		n := c.add("a", func(cfg *Config) { cfg.Expect, cfg.SnapshotBytes = 1, 1<<20 })
@@ -233,7 +233,7 @@ func TestNodeFarBehindIsSentASnapshot(t *testing.T) {
 	})
 }
 
-// recordingTransport keeps the last request and answers as told.
+// recordingTransport records the last request and returns a preset response.
 type recordingTransport struct {
 	raft.Transport
 	last raft.AppendEntriesRequest
@@ -245,7 +245,7 @@ func (r *recordingTransport) AppendEntries(_ raft.ServerID, _ raft.ServerAddress
 	return nil
 }
 
-// A notice commits the entry that it names, and nothing behind it.
+// A notice commits the entry that it names, and no later one.
 func TestNoticeNamesOneEntry(t *testing.T) {
 	_, inmem := raft.NewInmemTransport("a@1")
 	trans := &recordingTransport{Transport: inmem}

@@ -15,15 +15,14 @@ import (
 // data directory, which gives it a new ServerID.
 var ErrForgotten = errors.New("the node was removed from the cluster")
 
-// ErrAlive says that a node runs.
+// ErrAlive means that the node is still running.
 var ErrAlive = errors.New("the node is running")
 
-// ErrNeeded says that groups have no majority of their replicas without a node: only when
-// it comes back can what they hold be had again.
+// ErrNeeded means that some groups have no majority without the node. Their messages become available again only if it
+// returns.
 var ErrNeeded = errors.New("removing the node would leave queue groups without a majority of their replicas")
 
-// needed lists the groups that a server has a replica of and that have no majority of
-// living ones without it.
+// needed returns the groups that have a replica on server id and no live majority without it.
 func needed(groups []GroupInfo, id string, alive map[string]bool) (ids []uint64) {
 	for _, g := range groups {
 		if !slices.Contains(g.Replicas, id) {
@@ -42,18 +41,18 @@ func needed(groups []GroupInfo, id string, alive map[string]bool) (ids []uint64)
 	return ids
 }
 
-// Forgotten lists the servers that the cluster has forgotten last, by their ServerIDs.
+// Forgotten returns the ServerIDs of the most recently forgotten servers.
 func (m *Meta) Forgotten() (ids []string) {
 	m.fsm.view(func(s *state) { ids = s.forgotten })
 	return ids
 }
 
-// maxForgotten bounds how many forgotten servers are known as such. One that was
-// forgotten before as many others would be taken for a new node if it came back.
+// maxForgotten limits the list of forgotten servers. A server that has dropped off the list would be treated as a new
+// node if it returned.
 const maxForgotten = 4096
 
-// forget removes a server for good, with what lived in its memory. The groups still
-// name it until they have other replicas.
+// forget permanently removes a server and the definitions that lived in its memory. Groups continue to list it until
+// its replicas are replaced.
 func (s *state) forget(id string) (topology.Result, error) {
 	if _, known := s.nodes[id]; !known {
 		if slices.Contains(s.forgotten, id) {
@@ -70,7 +69,8 @@ func (s *state) forget(id string) (topology.Result, error) {
 	return s.dropEnded(id, math.MaxUint64)
 }
 
-// dropEnded takes away what went with a node's processes before that epoch.
+// dropEnded drops the transient queues of a node's processes with an epoch below before, and the non-durable exchanges
+// whose lifetime has ended.
 func (s *state) dropEnded(node string, before uint64) (topology.Result, error) {
 	r, err := s.topology.Apply(topology.DropTransient{Home: node, BeforeEpoch: before})
 	if err != nil {
@@ -81,7 +81,7 @@ func (s *state) dropEnded(node string, before uint64) (topology.Result, error) {
 	return r, err
 }
 
-// maintain drains a process or revives it.
+// maintain puts a process into maintenance mode or takes it out.
 func (s *state) maintain(c *pb.MetaMaintain) error {
 	n, known := s.nodes[c.GetProcess().GetId()]
 	if !known || n.Epoch != c.GetProcess().GetEpoch() {
@@ -92,10 +92,10 @@ func (s *state) maintain(c *pb.MetaMaintain) error {
 	return nil
 }
 
-// Forget removes a node from the cluster: it leaves the meta group and all groups, which
-// get other replicas, and its server can never come back. ErrAlive while it is seen
-// running and ErrNeeded while messages may be lost with it, unless force; ErrNotFound when
-// no node has the name.
+// Forget permanently removes a node from the meta group and from all queue groups, which replace its replicas.
+//
+// Unless force is set, it returns ErrAlive if the node is running, and ErrNeeded if messages could be lost. It returns
+// ErrNotFound if no node has the name.
 func (m *Meta) Forget(ctx context.Context, name string, force bool) error {
 	alive := m.living()
 	found := false
@@ -141,7 +141,7 @@ func (m *Meta) Node(id string) (n Node, ok bool) {
 func (m *Meta) HandOver() error {
 	r, err := m.leads()
 	if err != nil {
-		return nil // somebody else has it
+		return nil // this node is not the leader
 	}
 	if len(m.Status().Voters) < 2 {
 		return nil

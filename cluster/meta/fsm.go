@@ -16,23 +16,23 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// maxSnapshotBytes bounds what is read of a snapshot that another node sends.
+// maxSnapshotBytes limits the size of a snapshot that is read from another node.
 const maxSnapshotBytes = 4 << 30
 
 // fsm is the adapter between Raft and the state.
 type fsm struct {
-	committed func(e *pb.MetaEntry, index, term uint64) // before the entry is applied
-	finish    func(results []commandResult)             // after the watchers have seen it
-	restored  func(applied sessions)                    // entries were skipped
-	reached   func(level uint64) error                  // the cluster is at a level, perhaps for long
-	refused   func(error)                               // nothing is applied any more; must not block
+	committed func(e *pb.MetaEntry, index, term uint64) // called before the entry is applied
+	finish    func(results []commandResult)             // called after the watchers have seen the entry
+	restored  func(applied sessions)                    // called after a snapshot has skipped entries
+	reached   func(level uint64) error                  // called with the cluster level, which may be unchanged
+	refused   func(error)                               // called when applying halts; must not block
 	self      mqttstate.Process                         // only its evictions are reported
 	events    *eventSource
 	progress  progress
-	changed   atomic.Uint64 // the last entry of commands that is applied
+	changed   atomic.Uint64 // index of the last applied command entry
 	defined   atomic.Uint64 // the last entry that changed definitions; stored before View shows it
-	logBytes  atomic.Int64  // of entries since the last snapshot
-	lastBytes atomic.Int64  // of the last snapshot
+	logBytes  atomic.Int64  // size of the entries since the last snapshot
+	lastBytes atomic.Int64  // size of the last snapshot
 
 	order      sync.Mutex // watchers are called in the order of the log; taken before mu
 	watchers   []func([]topology.Change)
@@ -45,7 +45,7 @@ type fsm struct {
 	mu     sync.RWMutex
 	state  *state
 	shrunk time.Time // when a node was last removed from the state; it may still have held a lease
-	halted error     // of Raft's goroutine
+	halted error     // accessed only by Raft's FSM goroutine
 }
 
 // Apply is called by Raft for each committed entry. An entry that cannot be read
@@ -109,7 +109,7 @@ func (f *fsm) halt(err error) bool {
 	return true
 }
 
-// reach passes the level on that the state is at.
+// reach reports the state's current level to f.reached.
 func (f *fsm) reach() {
 	f.mu.RLock()
 	at := f.state.level
@@ -163,7 +163,7 @@ func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 // Snapshot encodes the state at once. Its only messages are the retained messages and wills of MQTT, which are bounded.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.halted != nil {
-		return nil, f.halted // Raft counts what is not applied
+		return nil, f.halted // Raft would label the snapshot with an index that was never applied
 	}
 	f.mu.RLock()
 	defer f.mu.RUnlock()

@@ -15,11 +15,11 @@ import (
 
 const (
 	heartbeatTimeout     = time.Second
-	leaseTimeout         = time.Second      // followers are heard of every 400 ms: see peer.link
-	commitTimeout        = time.Second      // the notice is faster; this is the fallback
+	leaseTimeout         = time.Second      // followers respond every 400 ms; see peer.link
+	commitTimeout        = time.Second      // a fallback for the faster commit notice
 	maxAppend            = 64               // entries of up to 256 KiB in one request
 	snapshotPollInterval = time.Second      // entries written in the meantime grow the database file permanently
-	snapshotRetry        = 10 * time.Second // after one that failed, which is an error in the log each time
+	snapshotRetry        = 10 * time.Second // delay after a failed snapshot, because each failure logs an error
 )
 
 // attacher is a transport that needs access to its Raft instance, to maintain the leader lease and to run a
@@ -28,8 +28,8 @@ type attacher interface {
 	Attach(*raft.Raft, raft.LogStore)
 }
 
-// openRaft starts this node's Raft; a node that forms the cluster begins with
-// itself as the only voter, any other with nothing until the leader adds it.
+// openRaft starts this node's Raft. The node that forms the cluster starts as the only voter. Any other node has no
+// configuration until the leader adds it.
 func (m *Meta) openRaft() (*raft.Raft, error) {
 	conf := raft.DefaultConfig()
 	conf.LocalID = raft.ServerID(m.cfg.Self.ID)
@@ -38,7 +38,7 @@ func (m *Meta) openRaft() (*raft.Raft, error) {
 	conf.MaxAppendEntries = maxAppend
 	conf.ShutdownOnRemove = false
 	conf.TrailingLogs = m.cfg.TrailingEntries
-	conf.SnapshotThreshold = 1 << 40 // by size, not by count: see snapshots
+	conf.SnapshotThreshold = 1 << 40 // disabled; Meta.snapshots triggers them by size
 	conf.SnapshotInterval = time.Hour
 	conf.NoLegacyTelemetry = true
 	conf.Logger = peer.RaftLogger(m.log)
@@ -59,7 +59,7 @@ func (m *Meta) openRaft() (*raft.Raft, error) {
 	stable.Arm()
 	if err != nil {
 		select {
-		case err = <-m.refused: // Raft says only that it has no snapshot
+		case err = <-m.refused: // Raft's own error says only that no snapshot could be loaded
 		default:
 			err = errors.Join(err, unreadable(st.Snapshots))
 		}
@@ -71,7 +71,7 @@ func (m *Meta) openRaft() (*raft.Raft, error) {
 	return r, nil
 }
 
-// unreadable says why snapshots cannot be opened.
+// unreadable returns the errors from opening each snapshot.
 func unreadable(s raft.SnapshotStore) error {
 	taken, err := s.List()
 	for _, t := range taken {
@@ -84,9 +84,8 @@ func unreadable(s raft.SnapshotStore) error {
 	return err
 }
 
-// firstConfiguration writes the first entry of the group, unless it is there. It
-// does not use raft.BootstrapCluster, which refuses for ever after a crash between
-// its two writes.
+// firstConfiguration writes the group's first entry if it is missing. It replaces raft.BootstrapCluster, which fails
+// permanently after a crash between its two writes.
 func (m *Meta) firstConfiguration(conf *raft.Config) error {
 	st := m.cfg.Stores
 	last, err := st.Log.LastIndex()
@@ -105,8 +104,8 @@ func (m *Meta) firstConfiguration(conf *raft.Config) error {
 	return st.Log.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(first)})
 }
 
-// snapshots takes one when the entries since the last outgrow both the limit and
-// the state itself.
+// snapshots takes a snapshot whenever the entries since the last one exceed both SnapshotBytes and the size of the
+// state.
 func (m *Meta) snapshots(ctx context.Context, r *raft.Raft) {
 	pause := tick.Until(snapshotPollInterval)
 	for {

@@ -13,8 +13,8 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// groups gives every live node its groups, and every group its replicas. It only
-// decides who shall hold them: a group's own leader does the rest (cluster/groups.go).
+// groups assigns groups to every live node, and replicas to every group. It only sets the targets. Each group's own
+// leader performs the moves (cluster/groups.go).
 func (t *leaderState) groups(ctx context.Context, v view) error {
 	nodes := placeable(v.nodes, v.groups, v.alive)
 	if early := open(nodes) < min(v.expect, t.m.cfg.Replicas); early && len(v.groups) == 0 && time.Since(t.since) < firstWait {
@@ -33,7 +33,8 @@ func (t *leaderState) groups(ctx context.Context, v view) error {
 }
 
 const (
-	// movesAtOnce is how many groups get new replicas at the same time: each takes disks and network from clients.
+	// movesAtOnce limits the groups that get new replicas concurrently, because each competes with clients for disk and
+	// network.
 	movesAtOnce = 2
 	// moveTime is how long a move that makes no progress counts toward movesAtOnce and blocks balancing. The limit
 	// is needed because the target node may be unable to accept the replica.
@@ -45,7 +46,7 @@ const (
 	maxMoveRestarts = 5
 )
 
-// moving tells whether a group has other replicas than it shall have, and a leader that can change that.
+// moving reports whether a group's replicas differ from its target, and it has the majority to change them.
 func (v *view) moving(g GroupInfo) bool { return !g.settled() && v.hasMajority(g) }
 
 // moveProgress tracks one group's move: its replicas and target, how much the new replicas have received, how
@@ -102,7 +103,7 @@ func (t *leaderState) receivedByGroup(ctx context.Context, v view) map[uint64]ui
 			asking.Go(func() {
 				r, err := t.m.cfg.Replica(ctx, id, g.ID)
 				if err != nil {
-					return // it is not open: nothing comes
+					return // the replica is not open, so it has made no progress
 				}
 				mu.Lock()
 				defer mu.Unlock()
@@ -114,14 +115,14 @@ func (t *leaderState) receivedByGroup(ctx context.Context, v view) map[uint64]ui
 	return came
 }
 
-// growing tells whether that takes a new replica.
+// growing reports whether a group's move adds a replica on a live node.
 func (v *view) growing(g GroupInfo) bool {
 	return v.hasMajority(g) && slices.ContainsFunc(v.nodes, func(n Node) bool {
 		return v.alive[n.ID] && slices.Contains(g.Target, n.ID) && !slices.Contains(g.Replicas, n.ID)
 	})
 }
 
-// full tells whether enough groups get new replicas already.
+// full reports whether movesAtOnce groups are already getting new replicas.
 func (v *view) full() bool {
 	growing := 0
 	for _, g := range v.groups {
@@ -142,8 +143,8 @@ func (v *view) hasMajority(g GroupInfo) bool {
 	return living > len(g.Replicas)/2
 }
 
-// placeable are the nodes with what they hold. Those that are dead or drained keep it,
-// and take nothing new.
+// placeable returns the nodes with their replica counts. Dead and drained nodes keep their replicas but get no new
+// ones.
 func placeable(all []Node, groups []GroupInfo, alive map[string]bool) []placement.Node {
 	nodes := make([]placement.Node, 0, len(all))
 	for _, n := range all {
@@ -167,7 +168,7 @@ func open(nodes []placement.Node) (count int) {
 	return count
 }
 
-// preferring counts the groups of the usual size that prefer each node.
+// preferring counts, for each node, the groups of the default size that prefer it as leader.
 func (t *leaderState) preferring(v view) map[string]int {
 	have := make(map[string]int)
 	for _, g := range v.groups {
@@ -178,8 +179,8 @@ func (t *leaderState) preferring(v view) map[string]int {
 	return have
 }
 
-// newGroups lets every open node have its groups: those that others have too many of,
-// since nodes were forgotten, else new ones.
+// newGroups gives every open node its share of groups. It first reassigns the surplus that other nodes inherited from
+// forgotten nodes, and then creates new groups.
 func (t *leaderState) newGroups(ctx context.Context, v view, nodes []placement.Node) error {
 	have := t.preferring(v)
 	var errs error
@@ -203,7 +204,7 @@ func (t *leaderState) newGroups(ctx context.Context, v view, nodes []placement.N
 		if missing <= 0 {
 			continue
 		}
-		// The command says what the node shall have in all; those it has are skipped.
+		// The command lists all groups that the node should have. Existing groups get a placeholder.
 		c := &pb.MetaEnsureGroups{Node: n.ID, Size: uint32(t.m.cfg.Replicas)}
 		for range have[n.ID] {
 			c.Sets = append(c.Sets, &pb.MetaReplicas{})
@@ -220,9 +221,9 @@ func (t *leaderState) newGroups(ctx context.Context, v view, nodes []placement.N
 	return errs
 }
 
-// surplus finds a group for a node: of the node that is preferred by the most, if those are more
-// than it should have and two more than the other has, and if nothing of the group is moving and no operator
-// has chosen the node for it; best one of which the other holds a replica already.
+// surplus picks a group to reassign to the node to. It takes one from the node with the most groups, if that node has
+// more than its share and at least two more than to. Groups that are moving or pinned by an operator are excluded. A
+// group that already has a replica on to is preferred.
 func (t *leaderState) surplus(v view, have map[string]int, to string) (best GroupInfo, ok bool) {
 	for _, g := range v.groups {
 		from := have[g.Preferred]
@@ -258,14 +259,13 @@ func (v *view) targetWith(g GroupInfo, to string) []string {
 	return target
 }
 
-// settled tells whether the group has the replicas that it shall have.
+// settled reports whether the group's replicas equal its target.
 func (g GroupInfo) settled() bool {
 	return slices.Equal(slices.Sorted(slices.Values(g.Replicas)), slices.Sorted(slices.Values(g.Target)))
 }
 
-// targets adds replicas to groups that have too few, because the cluster was smaller
-// or because a node is gone for good or for long, and lets a node that is there lead
-// those whose preferred one was forgotten.
+// targets adds replicas to groups that have too few, because the cluster was smaller or a node is forgotten or long
+// dead. It also picks a new preferred leader for groups that have lost theirs.
 func (t *leaderState) targets(ctx context.Context, v view, nodes []placement.Node) error {
 	have := t.preferring(v)
 	var errs error
@@ -292,8 +292,8 @@ func (t *leaderState) targets(ctx context.Context, v view, nodes []placement.Nod
 	return errs
 }
 
-// target is what a group shall have: what it has without what is forgotten; what is lost
-// for long is replaced as far as there is somebody to replace it.
+// target computes a group's new target. It removes forgotten nodes, and replaces long-dead ones if other nodes are
+// available.
 func (t *leaderState) target(v view, g GroupInfo, nodes []placement.Node) []string {
 	var kept, lost []string
 	size := max(g.Size, min(v.sizes[g.ID], MaxReplicas))
@@ -301,7 +301,7 @@ func (t *leaderState) target(v view, g GroupInfo, nodes []placement.Node) []stri
 		switch {
 		case !slices.ContainsFunc(v.nodes, func(n Node) bool { return n.ID == id }):
 		case t.m.cfg.RebuildAfter > 0 && t.deadFor(id, t.m.cfg.RebuildAfter),
-			!slices.Contains(g.Replicas, id) && t.deadFor(id, t.m.cfg.ReplaceAfter): // it has nothing yet
+			!slices.Contains(g.Replicas, id) && t.deadFor(id, t.m.cfg.ReplaceAfter): // it holds no data yet
 			lost = append(lost, id)
 		default:
 			kept = append(kept, id)
@@ -328,13 +328,12 @@ func (t *leaderState) warnUnderReplicated(group uint64, want, have int) {
 	}
 }
 
-// unevenTime is how long some nodes lead more queues than others until groups change places: a client may be
-// making its queues, or about to delete them.
+// unevenTime is how long queue leadership must stay unbalanced before groups are swapped. A client may still be
+// declaring its queues, or be about to delete them.
 const unevenTime = 20 * time.Second
 
-// balance moves one group or replica at a time, when nothing else moves, to where the nodes lead
-// alike, the groups are spread better over zones, or the nodes hold more alike. Groups that have
-// lost their majority cannot move, and hold up no others, nor do those that are stuck.
+// balance moves one group or replica at a time, and only while no other move is in progress. It evens out leadership,
+// zone spread and replica counts. Groups that are stuck or have lost their majority do not block it.
 func (t *leaderState) balance(ctx context.Context, v view, nodes []placement.Node) error {
 	groups := make([]placement.Group, 0, len(v.groups))
 	for _, g := range v.groups {
@@ -361,9 +360,9 @@ func (t *leaderState) balance(ctx context.Context, v view, nodes []placement.Nod
 	return t.setTarget(ctx, v, g, target, g.Preferred)
 }
 
-// even lets two nodes of which one leads many more queues exchange a group each.
+// even swaps a group between two nodes if one of them leads many more queues.
 func (t *leaderState) even(ctx context.Context, v view, nodes []placement.Node, groups []placement.Group) error {
-	// Groups of another size than usual are where their clients wanted them.
+	// Groups with a non-default size stay on the node where a client requested them.
 	groups = slices.DeleteFunc(groups, func(g placement.Group) bool { return v.group(g.ID).Size != t.m.cfg.Replicas })
 	more, less, ok := placement.Exchange(nodes, groups)
 	switch {
@@ -399,8 +398,8 @@ func (t *leaderState) setTarget(ctx context.Context, v view, g GroupInfo, target
 	return nil
 }
 
-// EnsureGroup sees to it that a group of a size prefers this node, for queues that ask for
-// another number of replicas than the usual. It returns when this node knows the group.
+// EnsureGroup ensures that a group of the given size prefers this node, for queues that request a non-default replica
+// count. It returns once this node knows the group.
 func (m *Meta) EnsureGroup(ctx context.Context, size int) error {
 	size = min(size, MaxReplicas)
 	set := placement.Groups(m.placeable(), m.cfg.Self.ID, 1, size)[0]
@@ -408,5 +407,5 @@ func (m *Meta) EnsureGroup(ctx context.Context, size int) error {
 		Node: m.cfg.Self.ID, Size: uint32(size), Sets: []*pb.MetaReplicas{{Ids: set}}}}}).err
 }
 
-// Replicas is how many replicas a group has that no queue asks another number for.
+// Replicas returns the default number of replicas per group.
 func (m *Meta) Replicas() int { return m.cfg.Replicas }

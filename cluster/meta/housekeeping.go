@@ -15,8 +15,8 @@ import (
 
 const (
 	housekeepingInterval = time.Second
-	// firstWait is how long the first groups wait for the nodes that are expected,
-	// so that they have all their replicas from the start.
+	// firstWait is how long the creation of the first groups waits for the expected nodes, so that the groups start
+	// with all their replicas.
 	firstWait = 15 * time.Second
 )
 
@@ -26,11 +26,11 @@ type leaderState struct {
 	raft  *raft.Raft
 	term  uint64
 	since time.Time
-	dead  map[string]time.Time // registered nodes, since when membership does not see them
+	dead  map[string]time.Time // when membership lost sight of each registered node
 
-	moves           map[uint64]moveProgress // of groups whose replicas move
+	moves           map[uint64]moveProgress // progress of the groups whose replicas are moving
 	polled          time.Time               // when the progress of the moves was last polled
-	uneven          time.Time               // since when some nodes lead more queues than others; zero: they do not
+	uneven          time.Time               // when queue leadership became unbalanced; zero if it is balanced
 	underReplicated map[uint64]int          // the size that a policy requests, for groups that cannot reach it
 	warnedOfOptIns  bool
 	workers         workerTimers
@@ -100,7 +100,7 @@ func (t *leaderState) housekeep(ctx context.Context) error {
 	)
 }
 
-// view is the state that housekeeping decides on, and who is alive.
+// view is the input to housekeeping: the replicated state and the liveness of the nodes.
 type view struct {
 	clusterID string
 	expect    int
@@ -108,11 +108,11 @@ type view struct {
 	forgotten []string
 	level     uint64
 	groups    []GroupInfo
-	queues    map[uint64]int // in each group
-	sizes     map[uint64]int // how many replicas policies want of groups
+	queues    map[uint64]int // number of queues in each group
+	sizes     map[uint64]int // replica count that policies request for each group
 	alive     map[string]bool
-	stuck     map[uint64]bool   // groups that have had other replicas than they shall for long
-	ended     map[string]uint64 // the highest epoch of a node's that was seen to end
+	stuck     map[uint64]bool   // groups whose move has made no progress for a long time
+	ended     map[string]uint64 // for each node, the highest process epoch that is known to have exited
 }
 
 func (t *leaderState) inspect(ctx context.Context) view {
@@ -141,14 +141,14 @@ func (t *leaderState) inspect(ctx context.Context) view {
 	return v
 }
 
-// deadFor reports whether the leader has missed the node for that long.
+// deadFor reports whether the leader has considered the node dead for at least d.
 func (t *leaderState) deadFor(id string, d time.Duration) bool {
 	since, dead := t.dead[id]
 	return dead && time.Since(since) >= d
 }
 
-// forget removes the servers that cannot come back, since another has joined under their
-// name, and those that are dead for longer than an operator allows.
+// forget removes servers that were replaced by a new server of the same name, and servers that have been dead for
+// longer than ForgetAfter.
 func (t *leaderState) forget(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {
@@ -209,8 +209,8 @@ func (t *leaderState) transients(ctx context.Context, v view) error {
 	return errs
 }
 
-// lifetimes tells the group which processes are alive at the same time and which have
-// ended: exchanges that are not durable live by that (lifetime.go).
+// lifetimes records which processes are alive at the same time and which have exited. That determines the lifetime of
+// non-durable exchanges (lifetime.go).
 func (t *leaderState) lifetimes(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {

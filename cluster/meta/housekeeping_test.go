@@ -57,7 +57,7 @@ func TestGroupsOfASmallClusterGrow(t *testing.T) {
 			}
 		}
 		for id, n := range load {
-			if n < 4 || n > 16 { // who joins last gets what is not placed yet
+			if n < 4 || n > 16 { // the last node to join gets only the replicas that are not placed yet
 				t.Errorf("%s holds %d of 48 replicas", id, n)
 			}
 		}

@@ -18,11 +18,11 @@ import (
 const (
 	joinTimeout = 5 * time.Second
 	awaitMargin = 50 * time.Millisecond
-	waitReport  = 10 * time.Second // between two lines about what a node waits for
+	waitReport  = 10 * time.Second // interval between log messages while a node is waiting
 )
 
-// register enters this process in the cluster and waits until the node has
-// applied that itself, which it does only when it is up to date.
+// register registers this process with the cluster. It waits until the node has applied its own registration, which
+// proves that it has caught up.
 func (m *Meta) register(ctx context.Context) error {
 	if err := m.retryJoin(ctx, m.registered); err != nil || ctx.Err() != nil {
 		return err
@@ -129,7 +129,7 @@ func (m *Meta) joinOnce(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// join finds the leader for a node that wants in.
+// join passes a join request to the leader.
 func (m *Meta) join(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoinResponse, error) {
 	switch leader := m.Leader(); leader {
 	case m.cfg.Self.ID:
@@ -159,9 +159,8 @@ func (m *Meta) joinThrough(ctx context.Context, req *pb.MetaJoinRequest, ids []s
 	return nil, err
 }
 
-// admit is the leader's part: it registers the node, and adds it to the group as a
-// non-voter. It becomes a voter when it has caught up, so that a node that dies
-// while joining takes no majority away.
+// admit runs on the leader. It registers the node and adds it as a non-voter. The node is promoted only when it has
+// caught up, so that a node that dies while joining cannot cost the group its majority.
 func (m *Meta) admit(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoinResponse, error) {
 	r, err := m.leads()
 	if err != nil {
@@ -194,7 +193,7 @@ func (m *Meta) admit(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoin
 	return &pb.MetaJoinResponse{Index: out.index}, nil
 }
 
-// alive lists the processes that this node sees, itself among them.
+// alive returns the processes that this node considers alive, including itself.
 func (m *Meta) alive() []*pb.MetaProcess {
 	list := []*pb.MetaProcess{{Id: m.cfg.Self.ID, Epoch: m.cfg.Self.Epoch}}
 	for _, mem := range m.cfg.Members() {

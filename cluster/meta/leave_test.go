@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// drainedToLeave does what a node does that is drained.
+// drainedToLeave puts a node into maintenance mode and transfers its meta leadership.
 func drainedToLeave(t *testing.T, n *simNode) *Meta {
 	t.Helper()
 	m := n.running()

@@ -21,7 +21,7 @@ import (
 // bootstrap state when it starts on a data directory that has seen the level, and by its own replicas when they
 // reach the entry.
 
-// errLevel says that a level cannot be turned on.
+// errLevel means that a level cannot be enabled.
 var errLevel = errors.New("not supported by every node")
 
 // tooOld returns the error for a node that does not support the cluster level, or nil if it does.
@@ -29,11 +29,11 @@ func tooOld(cluster, known uint64) error {
 	return level.Check("the cluster state", cluster, known)
 }
 
-// admits refuses processes that do not know the cluster's level.
+// admits returns an error for a process that does not support the cluster level.
 func (s *state) admits(n Node) error { return tooOld(s.level, n.Level) }
 
-// raise turns a level on. Who proposed it may not have seen the newest registration, so an entry that
-// names a level means nothing yet: also a build that does not know it goes on if another does not.
+// raise enables a level if every registered node supports it. The proposer may have missed the newest registration, so
+// the command can be rejected. A replica that does not support the level therefore halts only if the command succeeds.
 func (s *state) raise(to uint64) (r topology.Result, err error) {
 	if len(s.nodes) == 0 {
 		return r, fmt.Errorf("cluster level %d: %w: no node is registered", to, errLevel)
@@ -51,8 +51,8 @@ func (s *state) raise(to uint64) (r topology.Result, err error) {
 	return r, s.unsupported
 }
 
-// raise turns on what every node knows, once those are there that are expected: a cluster that is
-// being formed of different builds must not shut some of them out.
+// raise enables the highest level that all nodes support. It first waits for the expected nodes, so that a cluster
+// formed from mixed versions does not lock out the older ones.
 func (t *leaderState) raise(ctx context.Context, v view) error {
 	if t.awaitsNodes(v) {
 		return nil
@@ -103,7 +103,7 @@ func (m *Meta) reached(n uint64) error {
 	return nil
 }
 
-// refuse has Run end.
+// refuse makes Run return err.
 func (m *Meta) refuse(err error) {
 	select {
 	case m.refused <- err:

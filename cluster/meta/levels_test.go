@@ -12,7 +12,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// replica applies one command an entry.
+// replica applies one command per entry.
 type replica struct {
 	*state
 	index uint64
@@ -46,23 +46,23 @@ func TestALevelIsTurnedOnOnceEveryNodeKnowsIt(t *testing.T) {
 	}
 	r := &replica{state: newState()}
 	r.known = 3
-	check(r, r.raise(2), errLevel, 1) // there is nobody
+	check(r, r.raise(2), errLevel, 1) // no node is registered
 	for _, name := range []string{"a", "b", "c"} {
 		check(r, r.register(name, 1, 2), nil, 1)
 	}
 	check(r, r.raise(3), errLevel, 1)
-	check(r, r.register("c", 2, 1), nil, 1) // it goes back
+	check(r, r.register("c", 2, 1), nil, 1) // c is downgraded
 	check(r, r.raise(2), errLevel, 1)
 	check(r, r.register("c", 3, 3), nil, 1)
 	check(r, r.raise(2), nil, 2)
-	check(r, r.raise(1), nil, 2) // never back
+	check(r, r.raise(1), nil, 2) // the level never decreases
 	check(r, r.register("c", 4, 1), level.ErrUnknown, 2)
 	check(r, r.register("d", 1, 1), level.ErrUnknown, 2)
 	check(r, r.register("d", 2, 2), nil, 2)
 	if n := r.nodes["c@1"]; n.Epoch != 3 || n.Level != 3 {
 		t.Errorf("a refused process was entered: %+v", n)
 	}
-	// Who is forgotten does not count.
+	// A forgotten node does not count.
 	for _, name := range []string{"a", "b"} {
 		check(r, r.register(name, 9, 3), nil, 2)
 	}
@@ -71,8 +71,8 @@ func TestALevelIsTurnedOnOnceEveryNodeKnowsIt(t *testing.T) {
 	check(r, r.raise(3), nil, 3)
 }
 
-// A build that does not know a level goes on as long as it is not turned on, and applies
-// nothing of the entry that does it, nor behind it.
+// A version that does not support a level keeps running until the level is enabled. It applies neither that entry nor
+// any later one.
 func TestAnOlderBuildStopsAtTheLevel(t *testing.T) {
 	r := &replica{state: newState()}
 	r.known = 1
@@ -122,7 +122,7 @@ func (c *simCluster) comesTo(t *testing.T, at uint64) {
 	})
 }
 
-// become restarts a node as a build that knows a level.
+// become restarts a node as a version that supports the given level.
 func (n *simNode) become(knows uint64) {
 	n.stop()
 	n.cfg.Self.Level = knows
@@ -139,8 +139,8 @@ func TestARollingUpgradeRaisesTheLevel(t *testing.T) {
 		c.comesTo(t, 1)
 		nodes[1].become(2)
 		c.comesTo(t, 1)
-		time.Sleep(time.Minute) // two of three are no reason
-		nodes[0].become(1)      // and one may go back
+		time.Sleep(time.Minute) // two of three nodes are not enough
+		nodes[0].become(1)      // a downgrade is still allowed
 		c.comesTo(t, 1)
 		nodes[2].become(2)
 		c.comesTo(t, 1)
@@ -149,7 +149,7 @@ func TestARollingUpgradeRaisesTheLevel(t *testing.T) {
 		nodes[0].become(2)
 		c.comesTo(t, 2)
 
-		// From here on an older build is refused where it comes from nothing,
+		// From now on, an older version cannot join with an empty disk.
 		fresh := c.add("d", knows(1))
 		fresh.start()
 		if err := <-fresh.ended; !errors.Is(err, level.ErrUnknown) || !strings.Contains(err.Error(), "was written at level 2, but this version supports only levels up to 1") {
@@ -161,7 +161,7 @@ func TestARollingUpgradeRaisesTheLevel(t *testing.T) {
 		}
 		fresh.become(2)
 		c.comesTo(t, 2)
-		// and where it has seen the level.
+		// Nor can it start on a data directory that has seen the level.
 		nodes[2].stop()
 		if _, err := openBootstrapState(nodes[2].disk, 99, 1); !errors.Is(err, level.ErrUnknown) {
 			t.Errorf("an older build on a data folder of level 2: %v", err)
@@ -171,8 +171,8 @@ func TestARollingUpgradeRaisesTheLevel(t *testing.T) {
 	})
 }
 
-// A node that was down when the level was raised comes back as an older build: whatever it hears
-// first, it ends, and says why.
+// A node that was down when the level was raised returns with an older version. However it learns of the level, it
+// stops and reports the reason.
 func TestAnOlderBuildComesBackLate(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(knows(2), "a", "b")
@@ -182,7 +182,7 @@ func TestAnOlderBuildComesBackLate(t *testing.T) {
 		late := nodes[0]
 		late.stop()
 		time.Sleep(time.Second)
-		nodes[2].become(2) // the last to learn it, while a is down
+		nodes[2].become(2) // the last node is upgraded while a is down
 		c.comesTo(t, 2)
 		late.cfg.Self.Level = 1
 		late.start()
@@ -195,7 +195,7 @@ func TestAnOlderBuildComesBackLate(t *testing.T) {
 	})
 }
 
-// A cluster that forms of different builds waits for all that are expected.
+// A cluster that forms from mixed versions waits for all expected nodes before it raises the level.
 func TestAClusterFormsOfDifferentBuilds(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.addAll(knows(2), "a", "b")

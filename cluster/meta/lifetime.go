@@ -7,13 +7,13 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// An exchange that is not durable lives as long as the cluster does without a break:
-// it goes when no process is left that was there at its declaration, nor one that met
-// such a process, nor one that met that. Each process has for this the serial of the
-// definitions from which on it can vouch for them: at its registration, or earlier,
-// as that of a process that was alive at the same time.
+// A non-durable exchange lives as long as the cluster runs without interruption. It is dropped when no running process
+// is connected to its declaration by a chain of processes whose lifetimes overlap.
+//
+// To track this, each process has a definition serial, Node.Since, and keeps alive the exchanges declared after it.
+// Since starts as the serial at registration, and is lowered to that of any process that is alive at the same time.
 
-// overlap notes that processes were alive at the same time.
+// overlap records that the processes were alive at the same time.
 func (s *state) overlap(processes []*pb.MetaProcess) {
 	since := uint64(math.MaxUint64)
 	for _, p := range processes {
@@ -29,8 +29,8 @@ func (s *state) overlap(processes []*pb.MetaProcess) {
 	}
 }
 
-// end notes that a process was not seen for long. If it comes back after all, others
-// vouch for what they met it with.
+// end records that a process has been unreachable for a long time. It may still return. The processes that overlapped
+// with it keep its exchanges alive.
 func (s *state) end(p *pb.MetaProcess) (topology.Result, error) {
 	n, ok := s.nodes[p.GetId()]
 	if !ok || n.Epoch != p.GetEpoch() {
@@ -41,7 +41,7 @@ func (s *state) end(p *pb.MetaProcess) (topology.Result, error) {
 	return s.dropVolatile()
 }
 
-// dropVolatile drops what no process vouches for any more.
+// dropVolatile drops the non-durable exchanges that no process keeps alive.
 func (s *state) dropVolatile() (topology.Result, error) {
 	since, any := uint64(math.MaxUint64), false
 	nodes := s.sortedNodes()

@@ -84,8 +84,8 @@ func TestVolatileExchangesGoWithTheCluster(t *testing.T) {
 	}
 }
 
-// A process that nobody has seen for long, and that lives after all, has shared what
-// it vouches for with those that it met before.
+// A process that is partitioned for a long time counts as exited. The processes that overlapped with it keep its
+// non-durable exchanges alive.
 func TestVolatileExchangesSurviveAPartition(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.addAll(nil, "a", "b", "c")

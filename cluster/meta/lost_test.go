@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// lose gives a node that is stopped new stores, as if what it had were damaged.
+// lose gives a stopped node empty stores, as if its own were corrupt.
 func (n *simNode) lose(t *testing.T) {
 	t.Helper()
 	n.disk.InmemStore, n.disk.snapshots = raft.NewInmemStore(), &simSnapshots{}
@@ -16,8 +16,8 @@ func (n *simNode) lose(t *testing.T) {
 	}
 }
 
-// A node that has forgotten its votes, and what it acknowledged, helps nobody to lead who lacks that. The others take its
-// vote away as soon as they are a majority, fill it, and give it another.
+// A node that has lost its votes and acknowledged entries must not help elect a leader that lacks those entries. Once
+// the others have a majority, they demote it, resynchronize it and promote it again.
 func TestANodeThatForgotItsVotesDoesNotVoteWithWhatIsLeft(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.addAll(nil, "a", "b", "c")
@@ -58,7 +58,8 @@ func TestANodeThatForgotItsVotesDoesNotVoteWithWhatIsLeft(t *testing.T) {
 	})
 }
 
-// Only the cluster that a node was of may fill it: its queues' messages are that cluster's. Nor does it form one by itself.
+// A node that has lost its metadata may resynchronize only from its own cluster, to which its messages belong. It does
+// not form a new cluster either.
 func TestANodeThatForgotItsClusterFoundsNoneAndJoinsNoOther(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		alone := func(cfg *Config) { cfg.Expect = 1 }
@@ -80,7 +81,7 @@ func TestANodeThatForgotItsClusterFoundsNoneAndJoinsNoOther(t *testing.T) {
 	})
 }
 
-// Another cluster that it sees first does not take it, and does not keep it from its own.
+// If such a node finds a foreign cluster first, it is refused there and still rejoins its own.
 func TestANodeThatForgotItsClusterWaitsForItsOwn(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(nil, "a", "b", "c")

@@ -12,10 +12,11 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 )
 
-// members takes one step towards a group in which every node is a member, and up
-// to MaxVoters live ones vote, of as many zones as can be. What was forgotten leaves first; a dead voter loses its
-// vote when another node can get it. A vote moves from zone to zone by way of one more, while all voters are
-// alive. One change at a time is all that Raft allows.
+// members makes one membership change, because Raft allows only one at a time. The goal is that every node is a member,
+// and that up to MaxVoters live nodes vote, spread over as many zones as possible.
+//
+// Forgotten nodes are removed first. A dead voter is demoted when another node can replace it. A vote moves between
+// zones by way of a temporary extra voter, and only while all voters are alive.
 func (t *leaderState) members(ctx context.Context, v view) error {
 	step, err := t.nextChange(ctx, v)
 	if err != nil || step == nil {
@@ -49,7 +50,7 @@ func (t *leaderState) nextChange(ctx context.Context, v view) (*memberChange, er
 		}
 	}
 	for _, n := range v.nodes {
-		// Its registration was all that a lost leader managed.
+		// A previous leader registered the node, but failed before adding it.
 		if !slices.Contains(voters, n.ID) && !slices.Contains(others, n.ID) {
 			return t.enter(n.ID), nil
 		}
@@ -104,7 +105,7 @@ func (t *leaderState) remove(id string) *memberChange {
 	}}
 }
 
-// spare finds the next voter: a live one that has applied what the leader has.
+// spare picks the next voter: a live non-voter that has caught up with the leader.
 func (t *leaderState) spare(ctx context.Context, v view, voters, others []string) (string, bool) {
 	applied := t.m.fsm.progress.now()
 	for _, id := range v.nextVoters(voters, others) {
@@ -122,8 +123,8 @@ func (t *leaderState) spare(ctx context.Context, v view, voters, others []string
 	return "", false
 }
 
-// nextVoters sorts those without a vote by who gets one first: a node of the zone that has the fewest voters, so that the
-// loss of a zone takes few votes along, and among equals who joined first.
+// nextVoters sorts non-voters in order of promotion. Nodes in the zone with the fewest voters come first, so that
+// losing a zone costs few votes. Ties go to the node that joined first.
 func (v *view) nextVoters(voters, others []string) []string {
 	votes := v.votes(voters)
 	return slices.SortedFunc(slices.Values(others), func(a, b string) int {
@@ -132,7 +133,7 @@ func (v *view) nextVoters(voters, others []string) []string {
 	})
 }
 
-// drained is 1 for a node that is about to go, as it seems: it is the last to get a vote.
+// drained returns 1 for a node in maintenance mode. Such a node is probably about to stop, so it is promoted last.
 func drained(n Node) int {
 	if n.Drained {
 		return 1
@@ -164,7 +165,7 @@ func (v *view) surplusVoter(voters []string, leader string) string {
 	})
 }
 
-// votes counts those of each zone.
+// votes counts the voters in each zone.
 func (v *view) votes(voters []string) map[string]int {
 	votes := make(map[string]int)
 	for _, id := range voters {

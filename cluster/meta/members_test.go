@@ -10,7 +10,7 @@ import (
 
 func TestVotesAreSpreadOverZones(t *testing.T) {
 	for _, tt := range []struct {
-		name, zones string // of the nodes 0, 1, 2 ..., which joined in this order
+		name, zones string // zones lists the zone of each node, in the order of joining
 		want        []string
 	}{
 		{"each zone in turn", "aaabbc", []string{"0", "3", "5", "1", "4"}},
@@ -36,8 +36,8 @@ func TestVotesAreSpreadOverZones(t *testing.T) {
 	}
 }
 
-// All votes are in one zone when nodes of others come. They move there one by one, never with fewer voters than
-// before, the leader keeps its own, and then they stay.
+// All voters are in one zone when nodes from other zones join. The votes move one at a time and then stay. The number
+// of voters never drops, and the leader keeps its vote.
 func TestVotesMoveToOtherZones(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		in := func(zone string) func(*Config) { return func(cfg *Config) { cfg.Self.Zone = zone } }

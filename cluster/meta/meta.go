@@ -32,12 +32,12 @@ type Meta struct {
 	workers      WorkerStore
 	grants       grants
 	calls        calls
-	began        time.Time     // to look for a cluster
+	began        time.Time     // when the node began to look for a cluster
 	wake         chan struct{} // housekeeping has something to do
 	formed       chan struct{} // closed when the node belongs to a cluster
 	ready        chan struct{} // closed when the node is registered and up to date
 	raft         atomic.Pointer[raft.Raft]
-	refused      chan error    // this build cannot go on: its first element ends Run
+	refused      chan error    // receives the error that stops Run if this version cannot continue
 	transferTerm atomic.Uint64 // the last term in which this node attempted a leadership transfer
 }
 
@@ -79,9 +79,8 @@ func New(cfg Config) (*Meta, error) {
 	return m, nil
 }
 
-// Run binds the node to a cluster, joins the meta group and serves until ctx
-// ends. An error means that the process has to stop; after a disk that hangs, what
-// Run started may hang with it.
+// Run joins or forms a cluster, joins the meta group and serves until ctx is canceled. An error means that the process
+// must stop. After a disk stall, goroutines that Run started may still be blocked.
 func (m *Meta) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -99,7 +98,7 @@ func (m *Meta) Run(ctx context.Context) error {
 		if err == nil {
 			return <-ended
 		}
-		return err // without waiting for what hangs
+		return err // do not wait for the blocked goroutines
 	}
 }
 
@@ -162,14 +161,13 @@ func (m *Meta) committed(e *pb.MetaEntry, index, term uint64) {
 	}
 }
 
-// ClusterID is the cluster that the node belongs to; "" while it belongs to none.
+// ClusterID returns the ID of the node's cluster, or "" if it has none yet.
 func (m *Meta) ClusterID() string { return m.bootstrap.clusterID() }
 
 // Formed is closed when the node belongs to a cluster.
 func (m *Meta) Formed() <-chan struct{} { return m.formed }
 
-// Ready is closed when the node is registered in its cluster and has applied all
-// that was committed before.
+// Ready is closed when the node is registered and has applied all entries committed before its registration.
 func (m *Meta) Ready() <-chan struct{} { return m.ready }
 
 // View calls read with the definitions that this node has applied. read must not keep the Topology or call back
@@ -178,9 +176,8 @@ func (m *Meta) View(read func(*topology.Topology)) {
 	m.fsm.view(func(s *state) { read(s.topology) })
 }
 
-// Watch calls w with the whole state, then with every change, in the order of the
-// log and one call at a time; the whole state, with a Reset first, comes again when
-// a snapshot replaces it. w must not block and must not call Watch.
+// Watch calls w with the whole state and then with every change, in log order and one call at a time. After a snapshot
+// is restored, w gets a Reset followed by the whole state. w must not block or call Watch.
 func (m *Meta) Watch(w func([]topology.Change)) { m.fsm.watch(w) }
 
 // WatchGroups calls w with the groups, then again whenever groups or nodes change.
@@ -198,7 +195,7 @@ func (m *Meta) Group(id uint64) (g GroupInfo, ok bool) {
 	return g, ok
 }
 
-// existing is Group for who cannot go on without it.
+// existing is like Group, but returns ErrNotFound for an unknown group.
 func (m *Meta) existing(id uint64) (GroupInfo, error) {
 	g, ok := m.Group(id)
 	if !ok {
@@ -226,14 +223,14 @@ func (m *Meta) Leader() string {
 	return string(id)
 }
 
-// Status is what an operator is shown of the group.
+// Status describes the meta group for operators.
 type Status struct {
 	ClusterID string
-	Level     uint64 // of the cluster
+	Level     uint64 // cluster level
 	State     string // follower, candidate or leader; "" while the node has no cluster
 	Leader    string
 	Term      uint64
-	Last      uint64 // entry of the log's end
+	Last      uint64 // last log index
 	Committed uint64
 	Applied   uint64
 	Voters    []string
@@ -243,7 +240,7 @@ type Status struct {
 	LeaseFailing bool // the metadata lease is needed and cannot be renewed
 }
 
-// Status reports what this node knows of the group.
+// Status returns this node's view of the group.
 func (m *Meta) Status() Status {
 	s := Status{ClusterID: m.ClusterID(), Level: m.Level(), Leader: m.Leader(), Applied: m.fsm.progress.now(), Lost: m.bootstrap.lost()}
 	s.LeaseFailing = m.lease.failing.Load()

@@ -144,7 +144,7 @@ func TestManyDeclaresAtOnceShareEntries(t *testing.T) {
 	})
 }
 
-// A node that is alive by gossip but does not answer costs a second once.
+// A node that gossip considers alive but that does not respond delays only one command, by a second.
 func TestSilentNodeIsPassedOver(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.addAll(nil, "a", "b", "c")
@@ -157,7 +157,7 @@ func TestSilentNodeIsPassedOver(t *testing.T) {
 				mute = n
 			}
 		}
-		// Deaf to Raft, but answering calls: it applies nothing.
+		// The node still serves RPCs, but gets no Raft traffic and so applies nothing.
 		for _, n := range c.list() {
 			if n != mute {
 				n.transport.Disconnect(mute.transport.LocalAddr())

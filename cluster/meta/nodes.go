@@ -15,12 +15,12 @@ type Node struct {
 	PeerAddr string
 	AMQPAddr string
 	Version  string
-	Epoch    uint64 // of the process that registered last
+	Epoch    uint64 // epoch of the most recently registered process
 	Joined   uint64 // log index of the first registration
-	Since    uint64 // the process vouches for definitions of later serials (lifetime.go)
-	Ended    bool   // the process was not seen for long
-	Drained  bool   // the process leads nothing and takes no clients
-	Level    uint64 // the highest that the process's build knows
+	Since    uint64 // the process keeps alive non-durable exchanges with later serials (lifetime.go)
+	Ended    bool   // the process has been unreachable for a long time
+	Drained  bool   // in maintenance mode: it leads no group and accepts no clients
+	Level    uint64 // highest level that the process supports
 }
 
 func nodeToProto(n Node) *pb.MetaNode {
@@ -33,8 +33,8 @@ func nodeFromProto(p *pb.MetaNode) Node {
 		Version: p.GetVersion(), Epoch: p.GetEpoch(), Joined: p.GetJoined(), Since: p.GetSince(), Ended: p.GetEnded(), Drained: p.GetDrained(), Level: p.GetLevel()}
 }
 
-// superseded reports whether another server has joined under n's name since: n's
-// disk is gone, and it will not come back.
+// superseded reports whether a newer server has joined with the same node name as id. If so, the disk of id is gone,
+// and that server will not return.
 func superseded(nodes []Node, id string) bool {
 	i := slices.IndexFunc(nodes, func(n Node) bool { return n.ID == id })
 	return i >= 0 && slices.ContainsFunc(nodes, func(n Node) bool {
@@ -44,23 +44,24 @@ func superseded(nodes []Node, id string) bool {
 
 func byID(a, b Node) int { return strings.Compare(a.ID, b.ID) }
 
-// GroupInfo is a queue group as the meta group records it. Its lists are replaced, never changed: all share them.
+// GroupInfo is the meta group's record of a queue group. Its slices are shared, so they are replaced and never
+// modified.
 type GroupInfo struct {
 	ID uint64
 	// Initial are the replicas that the group was created with. Only they start an empty group, with this list as
 	// its configuration. The list is cleared once the group has had a leader, which then brings all other replicas
 	// up to date. A replica that has lost its log must not bootstrap the group again.
 	Initial []string
-	// Replicas are those it has now, as its leader last reported.
+	// Replicas lists the current replicas, as the group's leader last reported them.
 	Replicas []string
-	// Target are those its leader shall bring it to: add what is missing, let it
-	// catch up, then remove what is not in it.
+	// Target lists the desired replicas. The group's leader adds the missing ones, lets them catch up, and then removes
+	// the others.
 	Target    []string
 	Preferred string // the node that should lead it
-	Chosen    bool   // an operator has said so, and it stays until there is to be a balance or it cannot
-	Size      int    // how many replicas it shall have once there are as many nodes
+	Chosen    bool   // an operator has pinned Preferred, until Rebalance or until that node cannot lead
+	Size      int    // desired number of replicas, if there are enough nodes
 
-	Term, Index uint64 // of the group's log when its leader last reported
+	Term, Index uint64 // position of the group's log at its leader's last report
 
 	// Life is the recovery epoch: the number of forced recoveries after a permanent loss of the majority. Heir is
 	// the source replica of the latest one, and Empty means that it started without data (see cluster/group).
@@ -69,7 +70,7 @@ type GroupInfo struct {
 	Empty bool
 }
 
-// Hosts reports whether the node holds or shall hold a replica.
+// Hosts reports whether the node is a current or target replica.
 func (g GroupInfo) Hosts(id string) bool {
 	return slices.Contains(g.Replicas, id) || slices.Contains(g.Target, id)
 }

@@ -11,26 +11,24 @@ import (
 )
 
 const (
-	noticeAttempts = 8 // of one follower that has not stored the entry yet
+	noticeAttempts = 8 // attempts per follower while it has not stored the entry
 	noticePause    = 2 * time.Millisecond
 )
 
-// notifier tells followers at once that an entry is committed: a declare is seen
-// by all nodes a round trip after its commit, not a CommitTimeout later.
+// notifier tells followers immediately that an entry is committed. All nodes then see a declaration one round trip
+// after its commit, instead of a CommitTimeout later.
 //
-// It sends AppendEntries{Prev: the entry, no entries, LeaderCommit: the entry} in
-// the term of that entry. Why that is a message Raft might have sent itself:
+// It sends AppendEntries{Prev: the entry, no entries, LeaderCommit: the entry} in the term of that entry. This is safe,
+// because Raft itself could have sent the same message:
 //
-//   - Only the leader of a term appends entries of that term, and the entry names
-//     this node as its proposer: so this node was the leader of the term. If it is
-//     no longer, the message is a late one of that leader, which a follower of a
-//     newer term refuses, as Raft has it.
-//   - A follower takes it only if its log holds the entry (index and term), so all
-//     before it equals the leader's, too. It then commits up to
-//     min(LeaderCommit, its last index), which is the entry itself, whatever it has
-//     behind it. hashicorp/raft does not bound the commit by the entry that was
-//     checked; peer's transport does (commitCompared), and a notice carries none beyond it.
-//   - It appends nothing, so the leader's match and next indexes stay true.
+//   - Only the leader of a term appends entries in that term, and the entry names this node as its proposer.
+//     So this node led that term. If it has been deposed, the notice is just a delayed message from that
+//     leader, which a follower in a newer term rejects as usual.
+//   - A follower accepts it only if its log holds the entry (same index and term), so all earlier entries
+//     match the leader's too. It then commits up to min(LeaderCommit, its last index), which is that entry,
+//     whatever follows it. hashicorp/raft does not limit the commit index to the compared entry. The peer
+//     transport does (commitCompared), and a notice never carries a higher one.
+//   - It appends nothing, so the leader's match and next indexes stay correct.
 type notifier struct {
 	self raft.ServerID
 	wake chan struct{}
@@ -63,7 +61,7 @@ func (n *notifier) last() (index, term uint64) {
 func (n *notifier) run(ctx context.Context, r *raft.Raft, trans raft.Transport) {
 	var senders sync.WaitGroup
 	defer senders.Wait()
-	followers := make(map[raft.ServerID]chan struct{}) // one sender each; bounded by the members there ever were
+	followers := make(map[raft.ServerID]chan struct{}) // one sender for each node that was ever a member
 	for {
 		select {
 		case <-n.wake:
@@ -71,7 +69,7 @@ func (n *notifier) run(ctx context.Context, r *raft.Raft, trans raft.Transport) 
 			return
 		}
 		if r.State() != raft.Leader {
-			continue // only to spare others a message that they would refuse
+			continue // only an optimization: followers would reject the message
 		}
 		conf := r.GetConfiguration()
 		if conf.Error() != nil {
@@ -95,7 +93,7 @@ func (n *notifier) run(ctx context.Context, r *raft.Raft, trans raft.Transport) 
 	}
 }
 
-// send keeps one follower informed; notices that pile up become one.
+// send sends notices to one follower. Pending notices are coalesced.
 func (n *notifier) send(ctx context.Context, wake <-chan struct{}, trans raft.Transport, to raft.Server) {
 	for {
 		select {
@@ -112,7 +110,7 @@ func (n *notifier) send(ctx context.Context, wake <-chan struct{}, trans raft.Tr
 	}
 }
 
-// notify reports whether there is no use in trying again: CommitTimeout does the rest.
+// notify sends one notice. It returns true if a retry is pointless. CommitTimeout covers any failure.
 func (n *notifier) notify(trans raft.Transport, to raft.Server) bool {
 	index, term := n.last()
 	self := raft.ServerAddress(n.self)

@@ -5,11 +5,11 @@ import (
 	"sync"
 )
 
-// progress lets many wait for an index to be applied.
+// progress lets goroutines wait for an index to be applied.
 type progress struct {
 	mu      sync.Mutex
 	index   uint64
-	reached chan struct{} // closed and dropped when index grows; nil: nobody waits
+	reached chan struct{} // closed and cleared when index grows; nil if there are no waiters
 }
 
 func (p *progress) reach(index uint64) {
@@ -25,7 +25,7 @@ func (p *progress) reach(index uint64) {
 	}
 }
 
-// await returns when the index is applied or ctx ends, with what is applied.
+// await waits until index is applied or ctx is canceled, and returns the applied index.
 func (p *progress) await(ctx context.Context, index uint64) uint64 {
 	for {
 		p.mu.Lock()

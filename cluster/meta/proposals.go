@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	maxWaiting      = 4096      // commands of one origin under way; more are refused at once
+	maxWaiting      = 4096      // commands in flight per origin; further ones fail immediately
 	maxBatchLength  = 256       // commands in a batch
-	maxBatchBytes   = 256 << 10 // of commands in a batch, unless one alone is larger
+	maxBatchBytes   = 256 << 10 // size limit of a batch; a single command may exceed it
 	maxCommandBytes = 1 << 20
-	maxSending      = 4 // batches of one origin under way
+	maxSending      = 4 // batches in flight per origin
 	retryPause      = 50 * time.Millisecond
-	sendTimeout     = 2 * time.Second // of one attempt; a batch may be sent again safely
+	sendTimeout     = 2 * time.Second // timeout of one attempt; resending a batch is safe
 )
 
 // proposals are the commands that this node is waiting for. A command is resent until this node has applied it
@@ -27,7 +27,7 @@ const (
 type proposals struct {
 	origin string
 	epoch  uint64
-	wake   chan struct{} // something is unsent
+	wake   chan struct{} // signals unsent commands
 
 	mu      sync.Mutex
 	last    uint64
@@ -39,7 +39,7 @@ type proposal struct {
 	command *pb.MetaCommand
 	actor   string // the user that its events name
 	bytes   int
-	done    chan outcome // buffered, sent to once
+	done    chan outcome // buffered; receives one value
 }
 
 func newProposals(origin string, epoch uint64) *proposals {
@@ -94,7 +94,7 @@ func (p *proposals) abandon(prop *proposal) {
 	delete(p.waiting, prop.command.GetNumber())
 }
 
-// finish ends the waits for commands that this process sent.
+// finish delivers the results of the commands that this process proposed.
 func (p *proposals) finish(results []commandResult) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -109,8 +109,8 @@ func (p *proposals) finish(results []commandResult) {
 	}
 }
 
-// restored ends the waits for commands that a snapshot, installed over this
-// node's state, says are applied: how they ended went with the skipped entries.
+// restored fails the waiting commands that an installed snapshot has already applied. Their results were lost with the
+// skipped entries.
 func (p *proposals) restored(o sessions) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -122,8 +122,8 @@ func (p *proposals) restored(o sessions) {
 	}
 }
 
-// run sends what waits until ctx ends. send returns nil when the batch is
-// committed; this node's own apply then ends the waits.
+// run sends queued commands until ctx is canceled. send returns nil when the batch is committed. The callers are woken
+// when this node applies it.
 func (p *proposals) run(ctx context.Context, send func(context.Context, *pb.MetaBatch) error) {
 	var sends sync.WaitGroup
 	defer sends.Wait()
@@ -135,7 +135,7 @@ func (p *proposals) run(ctx context.Context, send func(context.Context, *pb.Meta
 			return
 		}
 		select {
-		case slots <- struct{}{}: // before taking: meanwhile more commands gather
+		case slots <- struct{}{}: // wait for a slot first, so that more commands accumulate
 		case <-ctx.Done():
 			return
 		}
@@ -154,7 +154,7 @@ func (p *proposals) run(ctx context.Context, send func(context.Context, *pb.Meta
 	}
 }
 
-// take makes a batch of what is unsent.
+// take builds a batch from the unsent commands.
 func (p *proposals) take() ([]*proposal, *pb.MetaBatch) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

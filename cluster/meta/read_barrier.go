@@ -181,7 +181,7 @@ func (m *Meta) committedIndex(ctx context.Context) (uint64, error) {
 		return 0, fmt.Errorf("read entry %d: %w", index, err)
 	}
 	if e.Term != term {
-		return 0, errNotLeader // not yet
+		return 0, errNotLeader // the leader has not committed an entry in its term yet
 	}
 	if err := m.verifyTerm(ctx, r, term); err != nil {
 		return 0, err
@@ -246,7 +246,7 @@ func (m *Meta) termOf(ctx context.Context, id string) uint64 {
 func (m *Meta) lastChange(index uint64, e *raft.Log) uint64 {
 	for applied := m.fsm.changed.Load(); index > applied; index-- {
 		if err := m.cfg.Stores.Log.GetLog(index, e); err != nil {
-			return applied // it is in a snapshot of this state machine
+			return applied // the entry is covered by a snapshot, so it is applied
 		}
 		if e.Type == raft.LogCommand {
 			break

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// What one node has seen another one sees after Current, though it lagged behind.
+// After Current, a lagging node sees every change that another node has seen.
 func TestCurrentShowsWhatOthersHaveSeen(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.addAll(nil, "a", "b", "c")
@@ -33,7 +33,7 @@ func TestCurrentShowsWhatOthersHaveSeen(t *testing.T) {
 	})
 }
 
-// A new leader's first entry changes nothing, and a snapshot may hold all that does.
+// Current works when the last entry is a new leader's no-op, and all commands may be in a snapshot.
 func TestCurrentAfterANewLeader(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.addAll(nil, "a", "b", "c")
@@ -77,7 +77,7 @@ func TestCurrentFailsInAMinority(t *testing.T) {
 	})
 }
 
-// However many are refused at once, the leader is asked seldom, and nothing is written.
+// Concurrent calls share a few requests to the leader and append no entries.
 func TestCurrentIsSharedAndWritesNothing(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.addAll(nil, "a", "b", "c")
@@ -97,13 +97,13 @@ func TestCurrentIsSharedAndWritesNothing(t *testing.T) {
 		if took := time.Since(start); took > 100*time.Millisecond {
 			t.Errorf("took %v", took)
 		}
-		if written := m.Status().Applied - before; written > 10 { // the cluster's own
+		if written := m.Status().Applied - before; written > 10 { // allow for housekeeping entries
 			t.Errorf("%d entries were written", written)
 		}
 	})
 }
 
-// slowReads is a log that takes its time.
+// slowReads is a log with slow reads.
 type slowReads struct{ raft.LogStore }
 
 func (l slowReads) GetLog(index uint64, e *raft.Log) error {
@@ -111,7 +111,7 @@ func (l slowReads) GetLog(index uint64, e *raft.Log) error {
 	return l.LogStore.GetLog(index, e)
 }
 
-// The end of a leader leaves nobody behind who asks it just then.
+// Calls of Current return even if the leader stops while it serves them.
 func TestCurrentWhileTheLeaderEnds(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.addAll(nil, "a", "b", "c")

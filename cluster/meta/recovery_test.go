@@ -15,8 +15,8 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// A group begins again by itself when all servers that had it are gone for good and nobody else has anything;
-// while something may come back, or is left, that is an operator's to say.
+// A group is recovered automatically when all its servers are forgotten and no other node has its data. If a server may
+// return or some data remains, an operator must decide.
 func TestAGroupBeginsAgainWhenNothingCanComeBack(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.obey(t)
@@ -79,7 +79,7 @@ func TestAGroupBeginsAgainWhenNothingCanComeBack(t *testing.T) {
 	})
 }
 
-// What is said of a group twice, or by leaders of an earlier life, changes nothing.
+// Duplicate recovery commands, and reports from leaders of an earlier recovery epoch, have no effect.
 func TestAGroupBeginsAgainOnce(t *testing.T) {
 	s := newState()
 	for _, id := range []string{"a", "b", "c"} {

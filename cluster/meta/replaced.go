@@ -8,13 +8,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// replacing is the state machine as Raft sees it: a snapshot that it is restored from replaces the log, too.
+// replacing wraps the state machine so that restoring a snapshot also deletes the entries that it replaces.
 type replacing struct {
 	*fsm
 	stores Stores
 }
 
-// Restore is called for a leader's snapshot and at every start, so also after a crash between the two steps.
+// Restore runs for a leader's snapshot and at every start, so it also recovers from a crash between its two steps.
 func (r replacing) Restore(from io.ReadCloser) error {
 	if err := r.fsm.Restore(from); err != nil {
 		return err
@@ -27,10 +27,11 @@ func (r replacing) Restore(from io.ReadCloser) error {
 	return nil
 }
 
-// dropReplaced deletes the entries up to the newest snapshot, unless they lead to it (Raft, figure 13).
-// hashicorp/raft keeps the last ones of any log. Some may never have been committed, and as a leader it
-// would send them to a follower that lags, as if they were. A state that has applied no more than
-// an older snapshot is of that one: Raft has fallen back on it, and needs the log.
+// dropReplaced deletes the entries up to the newest snapshot, unless the log matches it (Raft paper, figure 13).
+// hashicorp/raft always keeps the trailing entries. Some may be uncommitted, and as leader it would send them to a
+// lagging follower as if they were committed.
+//
+// If applied does not exceed an older snapshot, Raft has fallen back to that snapshot and still needs the log.
 func dropReplaced(st Stores, applied uint64) error {
 	taken, err := st.Snapshots.List()
 	if err != nil || len(taken) == 0 || (len(taken) > 1 && applied <= taken[1].Index) {

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A deposed leader that returns by a snapshot would send such entries to others, when it leads again.
+// If a deposed leader kept its uncommitted entries after installing a snapshot, it would replicate them when reelected.
 func TestASnapshotEndsEntriesThatWereNeverCommitted(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(func(cfg *Config) { cfg.SnapshotBytes, cfg.TrailingEntries = 2000, 5 }, "a", "b", "c")
@@ -46,7 +46,7 @@ func TestASnapshotEndsEntriesThatWereNeverCommitted(t *testing.T) {
 	})
 }
 
-// tenEntries is a log of the first term.
+// tenEntries returns a log with ten entries in term 1.
 func tenEntries(tb testing.TB) raft.LogStore {
 	log := raft.NewInmemStore()
 	for i := range uint64(10) {
@@ -57,7 +57,7 @@ func tenEntries(tb testing.TB) raft.LogStore {
 	return log
 }
 
-// Raft falls back on an older snapshot when the newest cannot be restored, and needs the log behind that.
+// If the newest snapshot cannot be restored, Raft falls back to an older one and needs the entries after it.
 func TestTheLogIsDroppedForTheSnapshotThatWasRestored(t *testing.T) {
 	for _, c := range []struct {
 		name           string
@@ -78,7 +78,7 @@ func TestTheLogIsDroppedForTheSnapshotThatWasRestored(t *testing.T) {
 	}
 }
 
-// listed are snapshots of which nothing is asked but their list.
+// listed is a snapshot store that supports only List.
 type listed struct {
 	raft.SnapshotStore
 	list []*raft.SnapshotMeta

@@ -10,15 +10,15 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// What operators want of a group's replicas. It is decided by the same command as what the meta
-// leader wants; the group's own leader carries it out.
+// This file has the operator commands for a group's replicas. They set the group's target with the same command that
+// the meta leader uses, and the group's own leader performs the move.
 
 var (
-	// ErrNotRunning says that a node can take no replica now.
+	// ErrNotRunning means that the node cannot accept a replica now.
 	ErrNotRunning = errors.New("the node is down or in maintenance mode")
-	// ErrTooMany says that a group has as many replicas as it may.
+	// ErrTooMany means that the group already has the maximum number of replicas.
 	ErrTooMany = fmt.Errorf("a queue group can have at most %d replicas", MaxReplicas)
-	// ErrNoOther says that a group would have fewer replicas than it should.
+	// ErrNoOther means that the group would be left with too few replicas.
 	ErrNoOther = errors.New("no other node is available to take over the replica")
 	// ErrNoExchange says that one node would lead more groups than its share.
 	ErrNoExchange = errors.New("cannot keep leaders balanced: the target node leads no queue group that it can swap with the current leader")
@@ -26,8 +26,8 @@ var (
 	errChanged = errors.New("the queue group's replicas were changed by a concurrent operation; try again")
 )
 
-// AddReplica gives a group one more replica, on the node of that name. It stays until it is removed,
-// though balancing may move it.
+// AddReplica adds a replica on the named node. The group keeps the extra replica until it is removed, although
+// balancing may move it.
 func (m *Meta) AddReplica(ctx context.Context, group uint64, name string) error {
 	g, err := m.existing(group)
 	if err != nil {
@@ -47,8 +47,8 @@ func (m *Meta) AddReplica(ctx context.Context, group uint64, name string) error 
 	return m.retarget(ctx, g, append(slices.Clone(g.Target), id), g.Preferred, false)
 }
 
-// GrowGroup gives a group replicas until it has count, or one on each node that takes any. Where they go is chosen as for
-// new groups.
+// GrowGroup adds replicas until the group has count, or one on every available node. They are placed as for a new
+// group.
 func (m *Meta) GrowGroup(ctx context.Context, group uint64, count int) error {
 	g, err := m.existing(group)
 	if err != nil {
@@ -61,8 +61,8 @@ func (m *Meta) GrowGroup(ctx context.Context, group uint64, count int) error {
 	return m.retarget(ctx, g, target, g.Preferred, false)
 }
 
-// RemoveReplica takes a group's replica from the node of that name. Another node gets one in its
-// place, unless the group has more than it should.
+// RemoveReplica removes a group's replica from the named node. Another node gets a replacement, unless the group has
+// more replicas than its size.
 func (m *Meta) RemoveReplica(ctx context.Context, group uint64, name string) error {
 	g, err := m.existing(group)
 	if err != nil {
@@ -78,7 +78,7 @@ func (m *Meta) RemoveReplica(ctx context.Context, group uint64, name string) err
 	}
 	preferred := g.Preferred
 	if preferred == id {
-		preferred = target[0] // leaders are spread again by and by where there is nothing to exchange
+		preferred = target[0] // if no swap is possible, balancing spreads the leaders later
 		for _, to := range target {
 			err := m.exchange(ctx, g, to)
 			if err == nil {
@@ -93,8 +93,8 @@ func (m *Meta) RemoveReplica(ctx context.Context, group uint64, name string) err
 	return m.retarget(ctx, g, target, preferred, false)
 }
 
-// Lead lets the node of that name, which has a replica of the group, lead it from now on, whatever the balance of
-// queues. The node that did so gets a group in exchange, since each leads its share.
+// Lead pins a group's leadership to the named node, which must have a replica, regardless of the balance of queues. The
+// previous leader gets another group in exchange, so that each node keeps its share.
 func (m *Meta) Lead(ctx context.Context, group uint64, name string) error {
 	g, err := m.existing(group)
 	if err != nil {
@@ -117,7 +117,7 @@ func (m *Meta) Lead(ctx context.Context, group uint64, name string) error {
 	return m.retarget(ctx, g, g.Target, id, true)
 }
 
-// Rebalance ends operators' choices of leaders: all groups count for the balance again.
+// Rebalance unpins all leaders that operators have chosen, so that every group is balanced again.
 func (m *Meta) Rebalance(ctx context.Context) error {
 	if !slices.ContainsFunc(m.Groups(), func(g GroupInfo) bool { return g.Chosen }) {
 		return nil
@@ -132,7 +132,7 @@ func (m *Meta) Rebalance(ctx context.Context) error {
 // operator has chosen.
 func (m *Meta) exchange(ctx context.Context, g GroupInfo, to string) error {
 	if _, known := m.Node(g.Preferred); !known {
-		return nil // it is forgotten
+		return nil // the preferred node was forgotten
 	}
 	var given GroupInfo
 	for _, other := range m.Groups() {
@@ -147,8 +147,8 @@ func (m *Meta) exchange(ctx context.Context, g GroupInfo, to string) error {
 	return m.retarget(ctx, given, given.Target, g.Preferred, false)
 }
 
-// retarget says what a group shall have, unless somebody else has said so since g was looked up. chosen: an operator
-// wants the preferred node to lead it.
+// retarget sets a group's target and preferred leader, unless the target has changed since g was read. chosen means
+// that an operator has pinned the leader.
 func (m *Meta) retarget(ctx context.Context, g GroupInfo, target []string, preferred string, chosen bool) error {
 	err := m.change(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_SetTarget{
 		SetTarget: &pb.MetaSetTarget{Group: g.ID, From: g.Target, Target: target, Preferred: preferred, Chosen: chosen}}})
@@ -161,8 +161,8 @@ func (m *Meta) retarget(ctx context.Context, g GroupInfo, target []string, prefe
 	return nil
 }
 
-// named finds a node by its name, the one that runs if there are several; open says whether it may
-// take a replica.
+// named looks up a node by name, and prefers the running one if there are several. open reports whether it can accept a
+// replica.
 func (m *Meta) named(name string) (id string, open bool, err error) {
 	alive := m.living()
 	for _, n := range m.Nodes() {
@@ -184,7 +184,7 @@ func (m *Meta) living() map[string]bool {
 	return alive
 }
 
-// placeable are the nodes as this one sees them, with what they hold.
+// placeable returns this node's view of all nodes, with their replica counts.
 func (m *Meta) placeable() (nodes []placement.Node) {
 	alive := m.living()
 	m.fsm.view(func(s *state) { nodes = placeable(s.sortedNodes(), s.sortedGroups(), alive) })

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// What operators want of replicas is done, and stays beside what the cluster wants by itself.
+// Operators' replica changes take effect, and automatic placement does not undo them.
 func TestOperatorsPlaceReplicas(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.obey(t)
@@ -28,7 +28,7 @@ func TestOperatorsPlaceReplicas(t *testing.T) {
 		if now().Preferred != to {
 			t.Errorf("%s is to lead, not %s", now().Preferred, to)
 		}
-		c.comes(t, 20, names...) // and everybody leads a share
+		c.comes(t, 20, names...) // every node still leads its share
 
 		if err := m.RemoveReplica(t.Context(), group.ID, name(to)); err != nil {
 			t.Fatalf("remove the replica that leads: %v", err)
@@ -48,7 +48,7 @@ func TestOperatorsPlaceReplicas(t *testing.T) {
 		if g := now(); len(g.Replicas) != 4 {
 			t.Errorf("one more: %+v", g)
 		}
-		for _, count := range []int{3, 9} { // fewer than there are; more than there are nodes
+		for _, count := range []int{3, 9} { // fewer than the current replicas, and more than the nodes
 			before := now().Target
 			if err := m.GrowGroup(t.Context(), group.ID, count); err != nil {
 				t.Fatalf("grow to %d: %v", count, err)

@@ -10,8 +10,8 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// Register adds the services Bootstrap, Meta and MetaLeases to the server of the node. The
-// calls of Bootstrap come from nodes of no cluster, too.
+// Register adds the Bootstrap, Meta and MetaLeases services to the node's server. Nodes without a cluster may call
+// Bootstrap too.
 func (m *Meta) Register(s grpc.ServiceRegistrar) {
 	pb.RegisterBootstrapServer(s, bootstrapService{m: m})
 	pb.RegisterMetaServer(s, metaService{m: m})
@@ -44,7 +44,7 @@ func (b bootstrapService) Join(ctx context.Context, req *pb.MetaJoinRequest) (*p
 		return nil, status.Error(codes.InvalidArgument, "a join request must include a ServerID, a node name and an epoch")
 	}
 	own := b.m.ClusterID()
-	if own == "" { // it has promised to be of one, whose first member has asked others before
+	if own == "" { // it has given its promise, but other nodes learned of the new cluster first
 		return nil, status.Error(codes.Unavailable, "this node does not belong to a cluster yet")
 	}
 	if own != req.GetClusterId() {
@@ -99,7 +99,7 @@ func (s metaService) Term(context.Context, *pb.MetaTermRequest) (*pb.MetaTermRes
 }
 
 func (s metaService) AwaitApplied(ctx context.Context, req *pb.MetaAwaitAppliedRequest) (*pb.MetaAwaitAppliedResponse, error) {
-	// A little before the caller's deadline, so that the answer still reaches it.
+	// Stop a little before the caller's deadline, so that the response still reaches it.
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-awaitMargin))

@@ -16,7 +16,7 @@ type sessions map[string]*session
 type session struct {
 	epoch uint64
 	floor uint64
-	done  map[uint64]struct{} // applied, >= floor
+	done  map[uint64]struct{} // applied command numbers at or above floor
 
 	lastMQTT uint64 // number of the last applied MQTT command; see applyMQTT
 }

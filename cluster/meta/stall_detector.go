@@ -37,7 +37,7 @@ func newStallDetector(limit time.Duration) *stallDetector {
 // stall.Source.Progress describes.
 func (m *Meta) WriteProgress() (completed uint64, pending bool) { return m.stalls.writes.Progress() }
 
-// do runs a write.
+// do runs and monitors a write.
 func (g *stallDetector) do(write func() error) error {
 	g.mu.Lock()
 	g.last++
@@ -106,7 +106,7 @@ func (l monitoredLog) StoreLogs(es []*raft.Log) error {
 }
 
 func (l monitoredLog) DeleteRange(first, last uint64) error {
-	if first == 0 { // Raft cuts a log that dropReplaced has emptied
+	if first == 0 { // Raft is trimming a log that dropReplaced has already emptied
 		return nil
 	}
 	return l.stalls.do(func() error { return l.LogStore.DeleteRange(first, last) })

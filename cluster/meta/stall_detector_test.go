@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// brokenLog fails whatever is written to it, after a while.
+// brokenLog fails every write after a delay.
 type brokenLog struct {
 	raft.LogStore
 	after time.Duration
@@ -22,7 +22,7 @@ func (b brokenLog) StoreLogs([]*raft.Log) error {
 	return syscall.EIO
 }
 
-// A write that fails, or hangs, ends the meta group and with it the process.
+// A failed or hung write stops the meta group, and therefore the process.
 func TestAFailedWriteEndsTheMetaGroup(t *testing.T) {
 	const limit = 3 * time.Second
 	for _, after := range []time.Duration{0, time.Minute} {

@@ -43,7 +43,7 @@ func (m *Meta) StandAlone(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
-	// Raft knows its members from the log. The state machine has applied nothing if the node was started again since.
+	// Use Raft's configuration, which comes from the log. After a restart, the state machine may have applied nothing.
 	s := m.Status()
 	if !slices.Contains(slices.Concat(s.Voters, s.NonVoters), m.cfg.Self.ID) {
 		return fmt.Errorf("this node has not joined its cluster: %w", ErrNotFound)
@@ -67,8 +67,8 @@ func (m *Meta) onlyVoter(self raft.ServerID) error {
 	return st.Log.StoreLog(&raft.Log{Index: last + 1, Term: term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(alone)})
 }
 
-// lastToKeep is the index at which the log, or the newest snapshot, ends. It first deletes entries that are behind that
-// snapshot and of an earlier term: a leader would have replaced them with its next, and a node alone would commit them.
+// lastToKeep returns the last index of the log or of the newest snapshot. It first deletes entries that follow the
+// snapshot but have an earlier term. A leader would have overwritten them, but a sole voter would commit them.
 func lastToKeep(st Stores) (uint64, error) {
 	last, err := st.Log.LastIndex()
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// The others are lost, and the node that is left was started again: nobody leads, so it has applied nothing of its log.
+// The only surviving node has restarted. Without a leader, it has applied none of its log.
 func TestANodeThatWasStartedAgainGoesOnAlone(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(nil, "a", "b", "c")
@@ -40,7 +40,7 @@ func TestANodeThatWasStartedAgainGoesOnAlone(t *testing.T) {
 	})
 }
 
-// A deposed leader has got a snapshot, and no entry after it, when the others are lost.
+// The other nodes are lost when a deposed leader has received a snapshot but no later entry.
 func TestANodeAloneCommitsNothingThatASnapshotHasReplaced(t *testing.T) {
 	for _, c := range []struct {
 		name       string

@@ -17,11 +17,11 @@ import (
 const (
 	// MaxReplicas is how many replicas a group can have.
 	MaxReplicas = 7
-	// maxReported bounds what a group may have while its replicas move.
+	// maxReported limits the replicas that a group may report during a move.
 	maxReported = 2 * MaxReplicas
 )
 
-// state is the state machine: a pure function of the entries, without a lock.
+// state is the state machine. It is a pure function of the entries and has no lock.
 type state struct {
 	applied     uint64 // index of the last entry
 	clusterID   string
@@ -30,15 +30,15 @@ type state struct {
 	users       map[string]auth.User
 	permissions map[permissionKey]auth.Permission
 	topics      map[topicKey]auth.TopicPermission
-	limits      map[string]map[string]int64 // of users; values are never changed in place
+	limits      map[string]map[string]int64 // limits by user; values are never modified in place
 	nodes       map[string]Node
 	groups      map[uint64]GroupInfo // values are never changed in place
 	lastGroup   uint64
-	forgotten   []string // ServerIDs that cannot come back, in the order of forgetting
-	level       uint64   // what all nodes know and is turned on
+	forgotten   []string // ServerIDs that may not return, oldest first
+	level       uint64   // the enabled cluster level
 	known       uint64   // the highest level that this version supports
 	unsupported error    // set once a higher level is enabled; no further entries are applied
-	imported    string   // digest of the definitions that were imported last at a start
+	imported    string   // digest of the definitions last imported at startup
 	sessions    sessions
 	mqtt        *mqttstate.State
 	workers     *workerstate.State
@@ -67,7 +67,7 @@ func newState() *state {
 	}
 }
 
-// outcome is what a command came to.
+// outcome is the result of a command.
 type outcome struct {
 	index    uint64
 	result   topology.Result
@@ -83,9 +83,9 @@ type commandResult struct {
 	outcome
 }
 
-// effects is what an entry came to.
+// effects is the result of applying an entry.
 type effects struct {
-	results    []commandResult // none for a command that was applied before
+	results    []commandResult // omits duplicates of commands that were already applied
 	changes    []topology.Change
 	groups     bool     // groups or nodes changed
 	permitted  []string // users whose permissions changed; "" for all
@@ -102,7 +102,7 @@ func (s *state) applyWithEvents(index uint64, e *pb.MetaEntry, source *eventSour
 	s.applied = index
 	for _, b := range e.GetBatches() {
 		if slices.Contains(s.forgotten, b.GetOrigin()) {
-			continue // what it applied is not remembered any more
+			continue // its session is deleted, so duplicates could not be detected
 		}
 		rec, ok := s.sessions.enter(b)
 		if !ok {
@@ -186,8 +186,8 @@ func (s *state) command(index uint64, c *pb.MetaCommand, eff *effects) (topology
 	}
 }
 
-// define applies a definition. What cannot be decoded is refused alike on every
-// replica, since all see the same bytes. Deleting a vhost deletes its permissions and its MQTT state.
+// define applies a definition. A command that cannot be decoded fails identically on every replica, because all see the
+// same bytes. Deleting a vhost deletes its permissions and its MQTT state.
 func (s *state) define(encoded []byte, eff *effects) (topology.Result, error) {
 	c, err := topology.DecodeCommand(encoded)
 	if err != nil {
@@ -224,9 +224,8 @@ func (s *state) form(f *pb.MetaForm, eff *effects) (r topology.Result, err error
 	return r, nil
 }
 
-// register enters a node or its new process, which overlaps with those that are alive.
-// The transient queues of its earlier processes are gone with them. A new server under
-// a known name takes over the leader's place in the groups that preferred the old one.
+// register records a node or its new process, which overlaps with the processes in alive. It drops the transient queues
+// of the node's earlier processes. A new server with a known name replaces the old one as preferred leader.
 func (s *state) register(index uint64, n Node, alive []*pb.MetaProcess) (topology.Result, error) {
 	if slices.Contains(s.forgotten, n.ID) {
 		return topology.Result{}, fmt.Errorf("node %s: %w", n.ID, ErrForgotten)
@@ -289,7 +288,7 @@ func (s *state) setTarget(c *pb.MetaSetTarget) error {
 		return fmt.Errorf("queue group %d: %w", c.GetGroup(), ErrNotFound)
 	}
 	if !slices.Equal(g.Target, c.GetFrom()) {
-		return nil // decided on an older state
+		return nil // the command is based on a stale target
 	}
 	if err := s.checkReplicas(c.GetTarget()); err != nil {
 		return err
@@ -312,7 +311,7 @@ func (s *state) setReplicas(c *pb.MetaSetReplicas) error {
 		return fmt.Errorf("a queue group cannot have %d replicas", n)
 	}
 	if cmp.Or(cmp.Compare(c.GetTerm(), g.Term), cmp.Compare(c.GetIndex(), g.Index)) < 0 {
-		return nil // of an earlier leader, or late
+		return nil // a delayed report, or one from an earlier leader
 	}
 	g.Replicas, g.Term, g.Index, g.Initial = c.GetReplicas(), c.GetTerm(), c.GetIndex(), nil
 	s.groups[g.ID] = g
@@ -339,7 +338,7 @@ func (s *state) sortedGroups() []GroupInfo {
 	return sorted(s.groups, func(a, b GroupInfo) int { return cmp.Compare(a.ID, b.ID) })
 }
 
-// sorted is slices.SortedFunc of a map's values, with room for all at once: groups are listed for every declaration.
+// sorted returns a map's values in sorted order. It allocates only once, because every declaration lists the groups.
 func sorted[K comparable, V any](from map[K]V, compare func(a, b V) int) []V {
 	list := slices.AppendSeq(make([]V, 0, len(from)), maps.Values(from))
 	slices.SortFunc(list, compare)

@@ -12,7 +12,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// someLevel is the highest that random commands speak of.
+// someLevel is the highest level that random commands use.
 const someLevel = 3
 
 func randomCommand(rng *rand.Rand, number uint64) *pb.MetaCommand {
@@ -148,7 +148,7 @@ func TestReplicasStayEqual(t *testing.T) {
 	}
 }
 
-// texts is what can be compared of effects: errors by their texts.
+// texts converts effects to comparable strings.
 func texts(e effects) (out []string) {
 	for _, a := range e.results {
 		out = append(out, fmt.Sprintf("%s/%d/%d: %d %v %v", a.origin, a.epoch, a.number, a.index, a.result.Created, a.err))
@@ -219,7 +219,7 @@ func FuzzRestoreState(f *testing.F) {
 	})
 }
 
-// What a peer forwards must not be able to stop the replicas that apply it.
+// No batch that a peer forwards may crash the replicas that apply it.
 func FuzzForwardedBatch(f *testing.F) {
 	rng := rand.New(rand.NewPCG(1, 5))
 	for range 20 {

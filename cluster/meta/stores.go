@@ -21,14 +21,14 @@ import (
 
 const (
 	storeName   = "meta.db"
-	lockTimeout = time.Second // of a database that another process has open
+	lockTimeout = time.Second // how long to wait if another process has the database open
 	crcBytes    = 4
 	// reservedBytes is the disk space that is preallocated for the database, so that it can still be written when
 	// the disk is full.
 	reservedBytes = 16 << 20
 )
 
-// ErrCorrupt says that an entry or a value was not what was written.
+// ErrCorrupt means that a stored entry or value is corrupt.
 var ErrCorrupt = errors.New("corrupt data in the meta group's store")
 
 // OpenStores opens the meta group's stores in dir. The log, the hard state and the bootstrap state share one
@@ -39,7 +39,7 @@ func OpenStores(dir string) (Stores, io.Closer, error) {
 	if err := files.MkdirAll(dir); err != nil {
 		return Stores{}, nil, fmt.Errorf("open the meta group's store: %w", err)
 	}
-	// The freelist is rebuilt at the start; written, it would cost every commit.
+	// The freelist is rebuilt at startup, because persisting it would slow every commit.
 	db, err := openDatabase(filepath.Join(dir, storeName), &bbolt.Options{NoFreelistSync: true, FreelistType: bbolt.FreelistMapType, Timeout: lockTimeout})
 	if err != nil {
 		return Stores{}, nil, fmt.Errorf("open the meta group's store in %s: %w", dir, err)
@@ -47,7 +47,7 @@ func OpenStores(dir string) (Stores, io.Closer, error) {
 	log.Reserve(filepath.Join(dir, storeName), reservedBytes) // otherwise a write to a full disk stops the process
 	taken, err := snapshots.Open(dir)
 	if err == nil {
-		err = files.SyncDir(dir) // a power cut must not take away the file, with the votes in it
+		err = files.SyncDir(dir) // the file holds the votes, so it must survive a power failure
 	}
 	if err != nil {
 		return Stores{}, nil, errors.Join(fmt.Errorf("open the meta group's store: %w", err), db.Close())
@@ -67,7 +67,7 @@ func check(dir string, db *database) error {
 	}
 	last, err := verifyVotes(db)
 	if err == nil {
-		_, err = verifyEntries(checkedLog{db}, min(intact+1, last), intact) // Raft looks at the last in any case
+		_, err = verifyEntries(checkedLog{db}, min(intact+1, last), intact) // Raft always reads the last entry
 	}
 	if err == nil && corrupt > max(intact, last) {
 		err = fmt.Errorf("snapshot up to entry %d: %w", corrupt, ErrCorrupt)
@@ -129,8 +129,8 @@ func verifyResyncStarted(stable raft.StableStore, renewed bool) error {
 	return err
 }
 
-// verifyEntries reads the log from an entry on. Up to where a snapshot goes some may be missing: one that a leader sent goes
-// further than the log did.
+// verifyEntries reads the log, starting at index from. Entries up to the snapshot may be missing, because a snapshot
+// from a leader can extend beyond the local log.
 func verifyEntries(l checkedLog, from, snapshot uint64) (entries int, err error) {
 	err = readable(func() error {
 		last, err := l.LastIndex()
@@ -183,9 +183,9 @@ func openDatabase(path string, options *bbolt.Options) (db *database, err error)
 	return db, err
 }
 
-func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) } // made once by the library
+func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) } // the library caches the table
 
-// checkedLog puts a checksum behind the data of every entry, over all of it.
+// checkedLog appends a checksum of the whole entry to each entry's data.
 type checkedLog struct{ raft.LogStore }
 
 func (c checkedLog) StoreLog(e *raft.Log) error { return c.StoreLogs([]*raft.Log{e}) }

@@ -55,7 +55,7 @@ func TestStoresKeepWhatIsWritten(t *testing.T) {
 	}
 }
 
-// BoltDB would go on with the database as it was before the last transaction.
+// BoltDB would silently fall back to the state before the last transaction.
 func TestADamagedDatabaseIsNotOpened(t *testing.T) {
 	dir := t.TempDir()
 	_, closer, err := OpenStores(dir)
@@ -80,7 +80,7 @@ func TestADamagedDatabaseIsNotOpened(t *testing.T) {
 	}
 }
 
-// One flipped bit in an entry or a value that the group would go on with is found at the start.
+// Startup detects a flipped bit in any entry or value that the group still needs.
 func TestStoresFindFlippedBits(t *testing.T) {
 	dir := t.TempDir()
 	st, closer, err := OpenStores(dir)
@@ -122,7 +122,7 @@ func TestStoresFindFlippedBits(t *testing.T) {
 	closer.Close()
 }
 
-// What is to take the place of damaged stores is nothing yet while nobody has begun to fill it.
+// Stores that replace corrupt ones do not count as existing data until resynchronization has begun.
 func TestRenewedStoresCountOnceTheyAreBeingFilled(t *testing.T) {
 	for _, tt := range []struct {
 		ledger  *pb.MetaLedger
@@ -150,7 +150,7 @@ func TestRenewedStoresCountOnceTheyAreBeingFilled(t *testing.T) {
 	}
 }
 
-// A damaged snapshot is no loss while the log goes back to an older one.
+// A corrupt snapshot loses nothing as long as the log reaches back to an older one.
 func TestADamagedSnapshotIsALossWhereTheLogLacksWhatItHad(t *testing.T) {
 	dir := t.TempDir()
 	st, closer, err := OpenStores(dir)
@@ -187,7 +187,7 @@ func TestADamagedSnapshotIsALossWhereTheLogLacksWhatItHad(t *testing.T) {
 	}
 }
 
-// A snapshot that a leader has sent goes further than the log did: what lies between was never here.
+// A snapshot from a leader can extend beyond the local log. The entries in the gap were never stored on this node.
 func TestALogWithAGapBelowASnapshotIsWhole(t *testing.T) {
 	dir := t.TempDir()
 	st, closer, err := OpenStores(dir)

@@ -2,7 +2,7 @@ package meta
 
 import "testing"
 
-// What nodes have over their own groups is spread evenly, without moving replicas where that will do.
+// Surplus groups are spread evenly, without moving replicas if possible.
 func TestSurplus(t *testing.T) {
 	group := func(id uint64, preferred string, others ...string) GroupInfo {
 		all := append([]string{preferred}, others...)
@@ -14,7 +14,7 @@ func TestSurplus(t *testing.T) {
 		name   string
 		have   map[string]int
 		groups []GroupInfo
-		want   uint64 // 0: none
+		want   uint64 // 0 if no group should move
 	}{
 		{"one more is even", map[string]int{"a": 5, "d": 4}, []GroupInfo{group(1, "a", "b", "d")}, 0},
 		{"two more are not", map[string]int{"a": 6, "d": 4}, []GroupInfo{group(1, "a", "b", "d")}, 1},

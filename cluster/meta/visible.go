@@ -22,7 +22,7 @@ type visibility struct {
 	nodes map[process]*remote
 }
 
-// process is a node's process: a restarted one may have applied less.
+// process identifies one run of a node. After a restart, a node may have applied fewer entries.
 type process struct {
 	id    string
 	epoch uint64
@@ -63,7 +63,7 @@ func (m *Meta) AwaitVisible(ctx context.Context, index uint64) error {
 	remotes := v.remotes(others)
 	for i, r := range remotes {
 		if running[others[i].id] {
-			v.request(bounded, others[i].id, r, index) // all at once
+			v.request(bounded, others[i].id, r, index) // query all nodes in parallel
 		}
 	}
 	expiries := sync.OnceValues(func() (leaseExpiries, error) { return m.leaseExpiries(bounded, index) })

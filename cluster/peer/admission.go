@@ -15,26 +15,26 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// Refused says whether err is another node's refusal to speak with this one at
-// all: wrong cluster, wrong certificate, a name that is taken.
+// Refused reports whether err means that another node rejects this node altogether, for example because of a wrong
+// cluster, a wrong certificate or a duplicate name.
 func Refused(err error) bool { return status.Code(err) == codes.PermissionDenied }
 
 func refusal(format string, args ...any) error {
 	return status.Errorf(codes.PermissionDenied, format, args...)
 }
 
-// admission decides who may call this node.
+// admission decides which nodes may call this node.
 type admission struct {
 	self      Identity
-	checkPeer func(state tls.ConnectionState, serverID string) error // nil: no certificates
-	openCall  func(method string) bool                               // served before there is a cluster id
+	checkPeer func(state tls.ConnectionState, serverID string) error // nil without TLS
+	openCall  func(method string) bool                               // reports whether a method is served before there is a cluster ID
 	conns     *Conns                                                 // this node's outgoing connections; nil without transports
 
 	mu     sync.Mutex
-	byName map[string]*holder // as many as there are nodes: callers hold the cluster's secret
+	byName map[string]*holder // bounded by the number of nodes, because callers must know the cluster secret
 }
 
-// holder is who has a node's name: a second living node cannot take it.
+// holder is the process that currently owns a node name. A second live node cannot take the name.
 type holder struct {
 	serverID string
 	epoch    uint64
@@ -42,7 +42,7 @@ type holder struct {
 	conns    map[*inbound]struct{} // open connections on which it has called
 }
 
-// admit checks one call. A connection's first good call binds it to its caller.
+// admit checks one call. The first admitted call binds a connection to its caller.
 func (a *admission) admit(ctx context.Context, method string) (Caller, error) {
 	c, ok := claimed(ctx)
 	if !ok {
@@ -123,7 +123,7 @@ func (a *admission) bind(in *inbound, caller Caller, process string) (replaced b
 	return replaced, nil
 }
 
-// clash says why caller cannot have its name.
+// clash returns an error if the caller's node name is in use by another process.
 func (a *admission) clash(name string, caller Caller, process string) error {
 	self := a.self
 	if caller == (Caller{self.ServerID, self.Epoch}) && process != self.processText() {
@@ -159,7 +159,7 @@ func inboundOf(ctx context.Context) *inbound {
 	return info.in
 }
 
-// describe names a caller for the log: without its port, which is new each time.
+// describe names a caller for log messages. It omits the port, which differs for each connection.
 func describe(ctx context.Context, c Caller) string {
 	from := "an unknown address"
 	if p, ok := grpcpeer.FromContext(ctx); ok && p.Addr != nil {

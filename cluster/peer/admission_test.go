@@ -24,7 +24,7 @@ func call(t testing.TB, from *node, to string) error {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
 	_, err = pb.NewRaftClient(cc).Position(ctx, &pb.RaftPositionRequest{Group: 7})
-	if status.Code(err) == codes.NotFound { // served: there is no group 7
+	if status.Code(err) == codes.NotFound { // the call was admitted; group 7 does not exist
 		return nil
 	}
 	return err
@@ -62,7 +62,7 @@ func TestStrangersAreRefusedWithOneLineOnBothSides(t *testing.T) {
 						t.Fatalf("call = %v, want a refusal: %s", err, test.want)
 					}
 				}
-				time.Sleep(time.Minute) // its link is tried again and again meanwhile
+				time.Sleep(time.Minute) // the refused node keeps retrying its link
 				if n := a.log.count("refused a request from a peer"); n != 1 {
 					t.Errorf("%d lines where the stranger was refused, want 1:\n%s", n, a.log)
 				}

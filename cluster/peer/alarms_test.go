@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// heard is what a node has heard of the others' alarms.
+// heard records the alarms that a node has received from its peers.
 type heard struct {
 	mu   sync.Mutex
 	of   map[string]uint32
@@ -54,7 +54,7 @@ func TestAlarmsGoWithTheHeartbeats(t *testing.T) {
 		if took := await(t, "the alarm", time.Second, h.says(a.id, 3)); took > 20*time.Millisecond {
 			t.Errorf("heard after %v, want it at once and not with the next beat", took)
 		}
-		for range 10 { // it is repeated, so that silence can count as an end
+		for range 10 { // alarms are repeated, so that silence can clear them
 			time.Sleep(time.Second)
 			if passed := h.silence(a.id); passed > 1500*time.Millisecond {
 				t.Errorf("not repeated for %v", passed)
@@ -63,7 +63,7 @@ func TestAlarmsGoWithTheHeartbeats(t *testing.T) {
 		a.conns.TellAlarms(0)
 		await(t, "its end", 500*time.Millisecond, h.says(a.id, 0))
 
-		// A link that comes up later begins with what there is.
+		// A new link starts by sending the current alarms.
 		a.conns.TellAlarms(1)
 		await(t, "the alarm", time.Second, h.says(a.id, 1))
 		network.Vanish(security.NodeName(a.id))

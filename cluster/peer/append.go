@@ -16,17 +16,15 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// absentCheck is how often a request that waits for an absent peer asks whether
-// it is still wanted.
+// absentCheck is how often a request that waits for an unreachable peer checks whether it is still needed.
 const absentCheck = 200 * time.Millisecond
 
-// AppendEntries replicates to a follower outside of the pipeline: heartbeats,
-// and the first requests to a follower or those after a failure.
+// AppendEntries sends the requests that bypass the pipeline: heartbeats, the first requests to a follower, and those
+// after a failure.
 //
-// It does not fail because the peer is down: Raft would back off for up to ten
-// seconds, and the peer would wait that long after its return. It waits, without
-// holding on to the entries: the request becomes a probe with none, whose
-// success makes Raft send them.
+// If the peer is down, it waits instead of failing. Raft would back off for up to ten seconds, which would delay the
+// peer when it returns. The waiting request drops its entries and becomes an empty probe. When the probe succeeds, Raft
+// sends the entries again.
 func (t *Transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, r *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if err := t.checkLeading(r.Term); err != nil {
 		return err
@@ -54,15 +52,15 @@ func (t *Transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, r *raf
 	}
 }
 
-// prompt makes Raft look for entries that a returned peer lacks, which it would
-// do with the next proposal only, by proposing nothing.
+// prompt proposes a barrier, so that Raft sends a returned peer its missing entries now. Otherwise Raft would wait for
+// the next proposal.
 func (t *Transport) prompt() {
 	if r := t.raft.Load(); r != nil {
-		go r.Barrier(t.all.cfg.CallTimeout) // returns when Raft has taken it, or in time
+		go r.Barrier(t.all.cfg.CallTimeout) // returns when Raft has accepted it, or after the timeout
 	}
 }
 
-// awaitPeer pauses before a peer is tried again; false: it is no longer wanted.
+// awaitPeer waits before the next attempt to reach a peer. It returns false if the request is no longer needed.
 func (t *Transport) awaitPeer(id raft.ServerID, term uint64) bool {
 	c, err := t.all.cfg.Conns.conn(string(id))
 	if err != nil {
@@ -103,7 +101,7 @@ func (t *Transport) appendOnce(id raft.ServerID, r *raft.AppendEntriesRequest, r
 			if t.ctx.Err() != nil {
 				return err
 			}
-			_, err = stream.Recv() // Send knows only that the stream is over
+			_, err = stream.Recv() // Send reports only that the stream has ended; Recv has the reason
 			return err
 		}
 		answer, err := stream.Recv()
@@ -133,7 +131,7 @@ func (t *Transport) openAppend(id raft.ServerID) (appendStream, context.CancelFu
 	return stream, cancel, nil
 }
 
-// sendAppend sends nothing after Close, which the stream may hear of later.
+// sendAppend sends a request unless the transport is closed. The stream itself may notice Close only later.
 func (t *Transport) sendAppend(stream appendStream, r *raft.AppendEntriesRequest) error {
 	if t.ctx.Err() != nil {
 		return ErrTransportClosed
@@ -146,7 +144,7 @@ func (t *Transport) sendAppend(stream appendStream, r *raft.AppendEntriesRequest
 	return nil
 }
 
-// errNotStored: the follower's log goes with the leader's, and its disk takes no more.
+// errNotStored means that the follower's log matches the leader's, but its disk cannot store the entries.
 var errNotStored = errors.New("the entries could not be stored")
 
 // recordResponse converts a follower's response to r into Raft's type, and counts it toward the lease. The
@@ -168,14 +166,14 @@ func (t *Transport) recordResponse(id raft.ServerID, r *raft.AppendEntriesReques
 		}
 		t.acknowledged(r.Term, id, sent, reached)
 	}
-	if !a.Success && a.Term == r.Term && !a.NoRetryBackoff { // Raft sets that where logs differ
+	if !a.Success && a.Term == r.Term && !a.NoRetryBackoff { // Raft sets NoRetryBackoff for a log mismatch
 		return fmt.Errorf("node %s returned an error: %w", id, errNotStored)
 	}
 	return nil
 }
 
-// Append serves one leader's stream for one group. Reading and decoding the next
-// request goes on while Raft works at the last.
+// Append serves one leader's stream for one group. It reads and decodes the next request while Raft processes the
+// previous one.
 func (ts *Transports) Append(stream pb.Raft_AppendServer) error {
 	ctx := stream.Context()
 	md, _ := metadata.FromIncomingContext(ctx)
@@ -195,7 +193,7 @@ func (ts *Transports) Append(stream pb.Raft_AppendServer) error {
 	t.follows(caller.ServerID)
 	asked := make(chan chan raft.RPCResponse, ts.cfg.InFlight)
 	ended := make(chan error, 1)
-	go func() { ended <- t.readAppends(stream, caller.ServerID, asked) }() // ends with the stream, which ends below
+	go func() { ended <- t.readAppends(stream, caller.ServerID, asked) }() // exits when this handler returns and the stream ends
 	return t.sendAppendResponses(stream, asked, ended)
 }
 

@@ -13,23 +13,22 @@ import (
 )
 
 const (
-	maxRequestBytes   = maxMessageBytes // of one request, all chunks together
-	maxRequestEntries = 1024            // what hashicorp/raft allows at most
+	maxRequestBytes   = maxMessageBytes // total size of all chunks of one request
+	maxRequestEntries = 1024            // the maximum that hashicorp/raft allows
 )
 
 var errMalformed = errors.New("malformed append request")
 
-// appendChunk is one RaftAppendChunk that came in: data as it lies in gRPC's
-// buffers, of which it holds references.
+// appendChunk is an incoming RaftAppendChunk. It references its data in gRPC's buffers instead of copying it.
 type appendChunk struct {
 	data mem.BufferSlice
 	more bool
 }
 
-// MarshalFrame is not called: chunks of this kind only arrive.
+// MarshalFrame is never called, because this type is only received.
 func (c *appendChunk) MarshalFrame() mem.BufferSlice { return nil }
 
-// UnmarshalFrame finds the data's place and keeps it.
+// UnmarshalFrame locates the data field and takes a reference to it.
 func (c *appendChunk) UnmarshalFrame(data mem.BufferSlice) error {
 	r := fieldReader{r: data.Reader()}
 	defer r.r.Close()
@@ -79,13 +78,13 @@ func window(data mem.BufferSlice, from, size int) mem.BufferSlice {
 	return part
 }
 
-// appendAssembler puts the chunks of a stream together.
+// appendAssembler reassembles requests from the chunks of a stream.
 type appendAssembler struct {
 	data  mem.BufferSlice
 	bytes int
 }
 
-// add takes a chunk over; it returns a request when that was its last one.
+// add takes ownership of a chunk. After the last chunk of a request, it returns the request.
 func (a *appendAssembler) add(c *appendChunk) (*raft.AppendEntriesRequest, error) {
 	a.bytes += c.data.Len()
 	a.data = append(a.data, c.data...)
@@ -104,8 +103,8 @@ func (a *appendAssembler) reset() {
 	a.data, a.bytes = nil, 0
 }
 
-// decodeAppend reads a RaftAppendRequest; payloads are copied once, each into
-// memory of its own, since a log keeps some and drops others.
+// decodeAppend decodes a RaftAppendRequest. Each payload is copied once, into its own allocation, because the log
+// retains some payloads longer than others.
 func decodeAppend(data mem.BufferSlice) (*raft.AppendEntriesRequest, error) {
 	r := fieldReader{r: data.Reader()}
 	defer r.r.Close()
@@ -251,7 +250,7 @@ func (f fieldReader) entryField(e *raft.Log, limit int) error {
 	return nil
 }
 
-// checkEntry refuses what hashicorp/raft would panic at.
+// checkEntry rejects entries that would make hashicorp/raft panic.
 func checkEntry(e *raft.Log) error {
 	switch e.Type {
 	case raft.LogCommand, raft.LogNoop, raft.LogBarrier:
@@ -263,8 +262,7 @@ func checkEntry(e *raft.Log) error {
 	}
 }
 
-// checkConfiguration says whether b can be decoded: raft.DecodeConfiguration
-// panics where it cannot, and has no other way to ask.
+// checkConfiguration checks that b can be decoded. raft.DecodeConfiguration reports failure only by panicking.
 func checkConfiguration(b []byte) (err error) {
 	defer func() {
 		if p := recover(); p != nil {

@@ -9,15 +9,14 @@ import (
 )
 
 const (
-	chunkBytes   = 1 << 20 // of a request travel in one message
-	requestBytes = 4 << 20 // of entries go in one request, if more than one entry does
-	inlineBytes  = 1 << 10 // payloads up to here are copied next to their heads
-	headBytes    = 96      // at least what the fields around one entry's payload take
+	chunkBytes   = 1 << 20 // maximum part of a request in one gRPC message
+	requestBytes = 4 << 20 // maximum entry data per request; a single entry may exceed it
+	inlineBytes  = 1 << 10 // payloads up to this size are copied next to their headers
+	headBytes    = 96      // upper bound for the fields around one entry's payload
 )
 
-// splitAppend divides a request whose entries are more than a follower should
-// take at once. The parts follow each other; the last one's success is the
-// whole's.
+// splitAppend splits a request that exceeds requestBytes into consecutive parts. The request succeeds if its last part
+// does.
 func splitAppend(r *raft.AppendEntriesRequest) []*raft.AppendEntriesRequest {
 	parts := []*raft.AppendEntriesRequest{r}
 	size, first := 0, 0
@@ -43,7 +42,7 @@ func shallow(r *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	return &c
 }
 
-// appendFrame is one RaftAppendChunk on its way out: data in pieces.
+// appendFrame is an outgoing RaftAppendChunk whose data is a list of buffers.
 type appendFrame struct {
 	pieces mem.BufferSlice
 	bytes  int
@@ -62,7 +61,7 @@ func (f *appendFrame) MarshalFrame() mem.BufferSlice {
 	return append(mem.BufferSlice{mem.SliceBuffer(head)}, f.pieces...)
 }
 
-// UnmarshalFrame is not called: chunks of this kind only leave.
+// UnmarshalFrame is never called, because this type is only sent.
 func (f *appendFrame) UnmarshalFrame(mem.BufferSlice) error { return errMalformed }
 
 // encodeAppend writes r as the chunks of one RaftAppendRequest. Payloads are not
@@ -86,11 +85,10 @@ func encodeAppend(r *raft.AppendEntriesRequest) []*appendFrame {
 	return w.finish()
 }
 
-// frameWriter gathers small fields in its arena, which is large enough from the
-// start, and payloads as they are.
+// frameWriter builds frames. It copies small fields into a presized arena and references payloads without copying.
 type frameWriter struct {
 	arena  []byte
-	from   int // of the arena, not yet in a frame
+	from   int // start of the arena bytes that are not in a frame yet
 	frames []*appendFrame
 }
 

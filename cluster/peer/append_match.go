@@ -19,19 +19,19 @@ func (t *Transport) checkTerm(r *raft.AppendEntriesRequest) error {
 	return nil
 }
 
-// commitCompared lets a request commit no entry behind its own last one (Raft, figure 2).
-//
-// hashicorp/raft commits up to the end of the follower's log, as its leaders never send a request that
-// ends before entries of an earlier leader. Ours do: a probe of a peer that was away has no entries.
+// commitCompared limits a request's commit index to the request's last entry (Raft paper, figure 2). hashicorp/raft
+// limits it only to the end of the follower's log, because its leaders never send a request that ends before an earlier
+// leader's entries. This transport does: the probe for a returning peer has no entries.
 func commitCompared(r *raft.AppendEntriesRequest) {
 	r.LeaderCommitIndex = min(r.LeaderCommitIndex, r.PrevLogEntry+uint64(len(r.Entries)))
 }
 
-// skipApplied takes out of a request what this replica has applied, and lets Raft compare nothing before
-// the rest: every leader that it still hears has the same committed entries (Raft, section 5.4).
+// skipApplied removes the entries that this replica has applied from a request, and disables the check of the previous
+// entry. This is safe because every leader that it still accepts has the same committed entries (Raft paper, section
+// 5.4).
 //
-// They may have left the log with a snapshot. Raft would refuse the request then, the leader would go back
-// until it sent a snapshot that is too old to be installed, and begin again.
+// A snapshot may have removed those entries from the log. Raft would then reject the request, and the leader would back
+// up until it sent a snapshot too old to install, and start over.
 func (t *Transport) skipApplied(r *raft.AppendEntriesRequest) {
 	follower := t.raft.Load()
 	if follower == nil {

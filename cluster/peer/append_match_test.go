@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 )
 
-// led is a follower whose leaders a test plays. Its log begins with the configuration, as entry 1 of term 1.
+// led is a follower for which the test acts as the leader. Its log starts with the configuration, at index 1 in term 1.
 type led struct {
 	*member
 	t    *testing.T
@@ -27,7 +27,7 @@ func startLed(t *testing.T) led {
 	})}
 }
 
-// take sends entries of these terms behind the entry prev, and tells whether the follower took them.
+// take sends entries with the given terms after index prev, and reports whether the follower accepted them.
 func (l led) take(term, prev, prevTerm, commit uint64, terms ...uint64) bool {
 	l.t.Helper()
 	r := &raft.AppendEntriesRequest{Term: term, PrevLogEntry: prev, PrevLogTerm: prevTerm, LeaderCommitIndex: commit}
@@ -42,7 +42,7 @@ func (l led) take(term, prev, prevTerm, commit uint64, terms ...uint64) bool {
 	return resp.Success
 }
 
-// wantApplied compares the terms of the entries that were applied.
+// wantApplied checks the terms of the applied entries.
 func (l led) wantApplied(terms ...byte) {
 	l.t.Helper()
 	l.fsm.mu.Lock()
@@ -56,7 +56,7 @@ func (l led) wantApplied(terms ...byte) {
 	}
 }
 
-// The leader's commit index says nothing of entries that were not compared with its log (Raft, figure 2).
+// The leader's commit index does not apply to entries that were not matched against its log (Raft paper, figure 2).
 func TestEntriesOfAnEarlierLeaderAreNotCommittedByAProbe(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := startLed(t)
@@ -70,7 +70,7 @@ func TestEntriesOfAnEarlierLeaderAreNotCommittedByAProbe(t *testing.T) {
 	})
 }
 
-// A leader that missed answers goes on from an entry that the follower has let go of with a snapshot.
+// A leader that missed responses resumes from an entry that the follower has released after a snapshot.
 func TestEntriesThatWereAppliedNeedNotBeCompared(t *testing.T) {
 	for _, c := range []struct {
 		name  string

@@ -15,12 +15,12 @@ var (
 	errStaleTerm    = errors.New("the peer is in a newer term")
 )
 
-// isHeartbeat is hashicorp/raft's own test: such a request needs no disk.
+// isHeartbeat uses the same test as hashicorp/raft. A heartbeat needs no disk access.
 func isHeartbeat(r *raft.AppendEntriesRequest) bool {
 	return r.Term != 0 && r.PrevLogEntry == 0 && r.PrevLogTerm == 0 && len(r.Entries) == 0 && r.LeaderCommitIndex == 0
 }
 
-// beat sends a heartbeat over the link to a peer and waits for its answer.
+// beat sends a heartbeat over the link to a peer and waits for the response.
 func (t *Transport) beat(id raft.ServerID, r *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	c, err := t.all.cfg.Conns.conn(string(id))
 	if err != nil {

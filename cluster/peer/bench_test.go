@@ -53,9 +53,8 @@ func cpuTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkReplicate proposes batches of 64 messages of 1 KiB to groups of three
-// nodes in this process, over real sockets and with the log in memory: the CPU
-// per proposal is that of all three nodes, Raft included.
+// BenchmarkReplicate proposes batches of 64 messages of 1 KiB. Each group has three in-process nodes with real sockets
+// and an in-memory log. The CPU time per proposal covers all three nodes, including Raft.
 func BenchmarkReplicate(b *testing.B) {
 	tls := func(id string) nodeOption { return withSecret(b, id, "the cluster's long secret") }
 	for _, mode := range []string{"plain", "tls"} {

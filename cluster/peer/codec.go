@@ -10,14 +10,13 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// Framed is a message that writes its own protobuf encoding, so that large
-// payloads need no copy into one buffer and out of it again. Every other
-// message is a generated one.
+// Framed is a message that implements its own protobuf encoding, to avoid copying large payloads through a single
+// buffer. All other messages use generated code.
 type Framed interface {
-	// MarshalFrame returns the encoding; what it points to must not change until
-	// it is sent, which nobody reports.
+	// MarshalFrame returns the encoding. The referenced memory must not change until it is sent, and gRPC does not
+	// report when that is.
 	MarshalFrame() mem.BufferSlice
-	// UnmarshalFrame reads data, which is the caller's: to keep it, take a reference.
+	// UnmarshalFrame decodes data, which the caller owns. To retain it, take a reference.
 	UnmarshalFrame(data mem.BufferSlice) error
 }
 
@@ -25,7 +24,7 @@ type Framed interface {
 // between an edge and a leader.
 type codec struct{ generated encoding.CodecV2 }
 
-// Codec is what servers and connections between nodes use.
+// Codec returns the gRPC codec for traffic between nodes.
 func Codec() encoding.CodecV2 { return codec{encoding.GetCodecV2(proto.Name)} }
 
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {

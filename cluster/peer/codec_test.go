@@ -43,7 +43,7 @@ func randomRequest(rng *rand.Rand) *raft.AppendEntriesRequest {
 	return r
 }
 
-// travel takes r over the wire in buffers of odd sizes, as gRPC may cut them.
+// travel encodes r and decodes it from buffers of random sizes, as gRPC may split them.
 func travel(t testing.TB, rng *rand.Rand, r *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	t.Helper()
 	var assembler appendAssembler

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	refusedPause   = 2 * time.Second        // before a peer that refused this node is asked again
-	formationPause = 250 * time.Millisecond // between looks whether there is a cluster id
+	refusedPause   = 2 * time.Second        // delay before retrying a peer that refused this node
+	formationPause = 250 * time.Millisecond // interval at which to poll for a cluster ID
 	retryPause     = 50 * time.Millisecond
 )
 
@@ -42,7 +42,7 @@ type conn struct {
 	mu         sync.Mutex
 	via        string             // the relay's ServerID, or direct
 	cancelDial context.CancelFunc // of the latest dial
-	raw        net.Conn           // the latest one dialled
+	raw        net.Conn           // the most recently dialed connection
 }
 
 func (c *conn) close() {
@@ -149,13 +149,13 @@ func (c *conn) unary(ctx context.Context, method string, req, reply any, cc *grp
 	return err
 }
 
-// Refusals of streams are seen by those who hold them; the link is refused too
-// and notes it.
+// stream intercepts new streams. It does not log refusals: the caller sees them, and the link, which is refused too,
+// logs them.
 func (c *conn) stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	return open(c.outgoing(ctx), desc, cc, method, opts...)
 }
 
-// hold keeps a link to the peer as long as ctx lives.
+// hold maintains a link to the peer until ctx is canceled.
 func (c *conn) hold(ctx context.Context) {
 	for ctx.Err() == nil {
 		if c.conns.cfg.Identity.ClusterID() == "" {
@@ -170,13 +170,13 @@ func (c *conn) hold(ctx context.Context) {
 		case Refused(err):
 			c.conns.noteRefusal(c.id, err)
 			wait.Sleep(ctx, refusedPause)
-		case stood < retryPause: // else the next dial tells at once whether the process is gone
+		case stood < retryPause: // otherwise redial immediately, to learn whether the process has exited
 			wait.Sleep(ctx, retryPause)
 		}
 	}
 }
 
-// linkOnce holds the link until it breaks; it reports how long it stood.
+// linkOnce runs the link until it breaks, and returns how long it was up.
 func (c *conn) linkOnce(running context.Context) (stood time.Duration, err error) {
 	ctx, cancel := context.WithCancel(running)
 	defer cancel()
@@ -190,11 +190,11 @@ func (c *conn) linkOnce(running context.Context) (stood time.Duration, err error
 	if err != nil {
 		return 0, err
 	}
-	if len(header.Get(keyNode)) == 0 { // not let in: the status says why
+	if len(header.Get(keyNode)) == 0 { // refused; the status has the reason
 		_, err = stream.Recv()
 		if other := stream.Trailer().Get(keyNode); len(other) == 1 && other[0] != c.id && security.NodeName(other[0]) == security.NodeName(c.id) {
 			c.reporting.Lock()
-			c.died() // and came back with a new disk before it was missed
+			c.died() // the node returned with an empty disk before its exit was noticed
 			c.reporting.Unlock()
 		}
 		if epoch, _ := strconv.ParseUint(strings.Join(stream.Trailer().Get(keyEpoch), ""), 10, 64); Refused(err) && epoch < c.conns.knownProcess(c.id).epoch {

@@ -21,20 +21,20 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// ErrClosed is returned for what is asked of connections after their end.
+// ErrClosed is returned by calls on Conns after it has stopped.
 var ErrClosed = errors.New("connections to peers are closed")
 
-// Resolver knows where nodes are; it is asked at every dial.
+// Resolver returns the addresses of nodes. It is consulted for every dial.
 type Resolver interface {
 	Address(serverID string) (hostPort string, ok bool)
 }
 
-// ConnsConfig is what Conns need. Fields without a default are required.
+// ConnsConfig configures Conns. Fields without a default are required.
 type ConnsConfig struct {
 	Identity Identity
 	Resolver Resolver
-	// TLS gives the client side's configuration for a peer, which must check that
-	// the peer is the one meant; default plain text, for loopback alone.
+	// TLS returns the client configuration for a peer, which must verify the peer's identity. The default is plaintext,
+	// which is only for loopback.
 	TLS func(serverID string) *tls.Config
 	// Dial opens a stream connection; default TCP.
 	Dial func(ctx context.Context, hostPort string) (net.Conn, error)
@@ -46,7 +46,7 @@ type ConnsConfig struct {
 	Logger *slog.Logger // default slog.Default()
 }
 
-// Validate reports what is missing.
+// Validate checks that the required fields are set.
 func (c *ConnsConfig) Validate() error {
 	switch {
 	case c.Identity.ServerID == "" || c.Identity.ClusterID == nil:
@@ -57,9 +57,8 @@ func (c *ConnsConfig) Validate() error {
 	return nil
 }
 
-// Conns holds one connection to each peer, and keeps it: a broken one is dialled
-// again at once, then after 50 ms to 1 s. A peer that cannot be reached directly is
-// reached through another member (route.go).
+// Conns maintains one connection to each peer. A broken connection is redialed immediately, and then with a backoff
+// from 50 ms to 1 s. A peer that cannot be reached directly is reached through another member (route.go).
 type Conns struct {
 	cfg       ConnsConfig
 	notices   *notices
@@ -81,8 +80,8 @@ type Conns struct {
 	}
 }
 
-// NewConns makes the connections of a node; nothing is dialled before the first
-// Conn, and links are held only while Run runs.
+// NewConns returns a node's connection pool. It dials nothing before the first call of Conn, and maintains links only
+// during Run.
 func NewConns(cfg ConnsConfig) (*Conns, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -113,8 +112,7 @@ const grpcTarget = "passthrough:///peer"
 // connectTimeout bounds one attempt: dialling, TLS and HTTP/2 together.
 const connectTimeout = 3 * time.Second
 
-// Run holds a link to every peer that Conn was ever asked for, until ctx ends;
-// then it closes all connections.
+// Run maintains a link to every peer that was passed to Conn. When ctx is canceled, it closes all connections.
 func (cs *Conns) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -139,7 +137,7 @@ func (cs *Conns) Run(ctx context.Context) error {
 	return nil
 }
 
-// start begins to hold the link to c; cs.mu is held and cs.run is set.
+// start starts the goroutines that maintain c. The caller holds cs.mu, and cs.run is set.
 func (cs *Conns) start(c *conn) {
 	ctx, cancel := context.WithCancel(cs.run)
 	c.cancel = cancel
@@ -225,7 +223,7 @@ func (cs *Conns) options(c *conn) []grpc.DialOption {
 	)
 }
 
-// Up says whether the link to a peer stands.
+// Up reports whether the link to a peer is up.
 func (cs *Conns) Up(serverID string) bool {
 	cs.mu.Lock()
 	c := cs.peers[serverID]
@@ -233,7 +231,7 @@ func (cs *Conns) Up(serverID string) bool {
 	return c != nil && c.link.isUp()
 }
 
-// Forget closes the connection to a node that is no member any more.
+// Forget closes the connection to a node that is no longer a member.
 func (cs *Conns) Forget(serverID string) {
 	cs.mu.Lock()
 	c := cs.peers[serverID]

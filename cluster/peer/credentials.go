@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 )
 
-// authInfo is what a handshake leaves for the calls on its connection.
+// authInfo passes the result of a handshake to the calls on its connection.
 type authInfo struct {
 	credentials.AuthInfo
 	credentials.CommonAuthInfo
@@ -116,7 +116,7 @@ func interrupted(err error) bool {
 	return socketError
 }
 
-// closed frees the name that a connection's caller held through it.
+// closed releases the connection's claim on its caller's node name.
 func (a *admission) closed(in *inbound) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -127,7 +127,7 @@ func (a *admission) closed(in *inbound) {
 	}
 }
 
-// trackedConn tells once that it was closed.
+// trackedConn runs a callback the first time that it is closed.
 type trackedConn struct {
 	net.Conn
 	once   sync.Once

@@ -22,7 +22,7 @@ const (
 	electionStagger = 300 * time.Millisecond // before the next voter starts an election
 )
 
-// position is how far a replica's log reaches.
+// position is the term and index of a replica's last entry.
 type position struct{ term, index uint64 }
 
 func (p position) before(other position) bool {
@@ -103,7 +103,7 @@ func (t *Transport) rank(ctx context.Context, own position, survivors []string) 
 			}
 			a, err := client.Position(ctx, &pb.RaftPositionRequest{Group: t.group})
 			if err != nil {
-				return // it will not stand for election either, or votes for this node
+				return // that replica will either stay out of the election or vote for this node
 			}
 			theirs := position{term: a.LastLogTerm, index: a.LastLogIndex}
 			ahead[i] = own.before(theirs) || (own == theirs && i < self)
@@ -142,11 +142,11 @@ func (ts *Transports) Position(_ context.Context, r *pb.RaftPositionRequest) (*p
 	}, nil
 }
 
-// Replica is how far a replica of a group is.
+// Replica describes the progress of one replica of a group.
 type Replica struct {
 	State                                              string // leader, follower, candidate
-	Term, Last, LastTerm, Committed, Applied, Snapshot uint64 // LastTerm: of the last entry
-	Received                                           uint64 // bytes of snapshots, the one under way included
+	Term, Last, LastTerm, Committed, Applied, Snapshot uint64 // LastTerm is the term of the last entry
+	Received                                           uint64 // snapshot bytes received, including a transfer in progress
 }
 
 // Replica asks a node, which may be this one, about its replica of a group.

@@ -20,7 +20,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// addresses is a Resolver that knows all: a node listens where its name says.
+// addresses is a Resolver that derives each node's address from its name.
 type addresses struct{}
 
 func (addresses) Address(serverID string) (string, bool) {
@@ -70,7 +70,7 @@ func inCluster(id string) nodeOption {
 	}
 }
 
-// startNode starts a node on net under the host of its name.
+// startNode starts a node on network, with its node name as the host name.
 func startNode(t testing.TB, network *memconn.Network, serverID string, epoch uint64, options ...nodeOption) *node {
 	t.Helper()
 	host := security.NodeName(serverID)
@@ -133,7 +133,7 @@ type member struct {
 type counter struct {
 	mu      sync.Mutex
 	applied [][]byte
-	slow    chan struct{} // snapshots are written once it is closed; nil: there are none
+	slow    chan struct{} // snapshot writes block until it is closed; nil disables snapshots
 }
 
 func (c *counter) Apply(l *raft.Log) any {
@@ -172,7 +172,7 @@ func startMember(t testing.TB, n *node, group uint64, voters []string, store *ra
 	cfg := raft.DefaultConfig()
 	cfg.LocalID = raft.ServerID(n.id)
 	cfg.CommitTimeout = time.Second
-	cfg.LeaderLeaseTimeout = cfg.HeartbeatTimeout // as all groups have it
+	cfg.LeaderLeaseTimeout = cfg.HeartbeatTimeout // as in the product's groups
 	cfg.BatchApplyCh = true
 	cfg.NoLegacyTelemetry = true
 	cfg.Logger = RaftLogger(slog.New(slog.NewTextHandler(n.log, &slog.HandlerOptions{Level: slog.LevelDebug})))
@@ -267,7 +267,7 @@ func bubble(t *testing.T, f func(t *testing.T)) {
 	synctest.Test(t, f)
 }
 
-// otherListener is for nodes that nobody calls.
+// otherListener returns a listener for a node that receives no calls.
 func otherListener(network *memconn.Network) func() (net.Listener, error) {
 	return func() (net.Listener, error) { return network.Listen("elsewhere:1") }
 }

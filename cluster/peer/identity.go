@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-// Identity is who this node is towards its peers.
+// Identity identifies this node to its peers.
 type Identity struct {
 	ServerID  string        // name@incarnation
 	Epoch     uint64        // starts of this process on this data directory
@@ -23,7 +23,7 @@ type Caller struct {
 
 type callerKey struct{}
 
-// CallerOf returns who made the call that a handler serves.
+// CallerOf returns the verified caller of the RPC that ctx belongs to.
 func CallerOf(ctx context.Context) (Caller, bool) {
 	c, ok := ctx.Value(callerKey{}).(Caller)
 	return c, ok
@@ -38,13 +38,13 @@ const (
 	keyTo      = "warren-to"
 )
 
-// claim is an identity as a call brings it, unchecked.
+// claim is the unverified identity in a call's metadata.
 type claim struct {
 	cluster string
 	node    string
 	epoch   uint64
 	process string
-	to      string // whom the caller means to reach
+	to      string // ServerID of the intended recipient
 
 	// The process of that node which the caller accepts; zero if it knows none.
 	toEpoch   uint64
@@ -62,7 +62,7 @@ func (id *Identity) attach(ctx context.Context, to string) context.Context {
 
 func (id *Identity) processText() string { return strconv.FormatUint(id.Process, 36) }
 
-// process is what an answer says of the process that gives it.
+// process returns the response metadata that identifies this process.
 func (id *Identity) process() metadata.MD {
 	return metadata.Pairs(keyNode, id.ServerID, keyEpoch, strconv.FormatUint(id.Epoch, 10))
 }

@@ -8,25 +8,24 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// lease knows until when this node may act as leader without asking: followers
-// that answered a request keep from electing another for a while, counted from
-// when the request was sent. All times are monotonic, so a process that was
-// stopped wakes up without a lease.
+// lease tracks how long this node may act as leader without contacting its followers. A follower that responds to a
+// request does not vote for another node for a fixed time, counted from when the request was sent. All times are
+// monotonic, so a suspended process resumes without a lease.
 type lease struct {
 	mu    sync.Mutex
 	term  uint64
-	acked map[string]time.Time // by voter: when the latest request it answered was sent
+	acked map[string]time.Time // for each voter, the send time of the latest request that it acknowledged
 	until time.Time
-	after time.Time // nothing counts that was sent earlier: the leadership was handed over
+	after time.Time // requests sent before this time do not count, because leadership was being transferred
 	wait  leaseWait
 }
 
-// leaseStep is what an answer must be able to add to a lease to be worth a look at who votes: under load there
-// are thousands a second.
+// leaseStep is the smallest extension that justifies recomputing the lease, which reads the voter list. Under load
+// there are thousands of responses per second.
 const leaseStep = 5 * time.Millisecond
 
-// acknowledge notes that a peer has answered, as a follower of term, a request
-// sent at that time. It tells whether the lease should be extended.
+// acknowledge records that peer, as a follower in term, has responded to a request with the given send time. It reports
+// whether the lease should be extended.
 func (l *lease) acknowledge(term uint64, peer string, sent time.Time, length time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -44,7 +43,7 @@ func (l *lease) acknowledge(term uint64, peer string, sent time.Time, length tim
 	return sent.Add(length).Sub(l.until) >= leaseStep
 }
 
-// extend makes the lease of term as long as the answers allow.
+// extend extends the lease for term as far as the acknowledgements allow.
 func (l *lease) extend(term uint64, voters []string, self string, length time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -53,8 +52,8 @@ func (l *lease) extend(term uint64, voters []string, self string, length time.Du
 	}
 }
 
-// quorum is since when a majority, this node included, has known the leader:
-// with n voters the n/2 latest answers of others.
+// quorum returns the latest send time that a majority, including this node, has acknowledged. With n voters, that is
+// the oldest of the n/2 most recent acknowledgements from other voters.
 func (l *lease) quorum(voters []string, self string) time.Time {
 	if !slices.Contains(voters, self) {
 		return time.Time{}
@@ -91,8 +90,8 @@ func (l *lease) read() (term uint64, until time.Time) {
 	return l.term, l.until
 }
 
-// Lease returns until when this node may act as the leader of the group without
-// asking its followers; the past or zero when it may not.
+// Lease returns the time until which this node may act as the group's leader without contacting its followers. Without
+// a lease, the time is zero or in the past.
 func (t *Transport) Lease() time.Time {
 	r := t.raft.Load()
 	if r == nil || r.State() != raft.Leader {
@@ -109,7 +108,7 @@ func (t *Transport) Lease() time.Time {
 	return time.Time{}
 }
 
-// Lease is the lease of a group's transport; zero where the group is not open.
+// Lease returns the lease of a group's transport, or zero if the group is not open.
 func (ts *Transports) Lease(group uint64) time.Time {
 	t, err := ts.find(group)
 	if err != nil {
@@ -118,7 +117,7 @@ func (ts *Transports) Lease(group uint64) time.Time {
 	return t.Lease()
 }
 
-// voters are the ServerIDs that vote by the latest configuration.
+// voters returns the ServerIDs of the voters in the latest configuration.
 func (t *Transport) voters(r *raft.Raft) []string {
 	f := r.GetConfiguration()
 	if f.Error() != nil {
@@ -133,7 +132,7 @@ func (t *Transport) voters(r *raft.Raft) []string {
 	return voters
 }
 
-// acknowledged notes a follower's good answer.
+// acknowledged records a successful response from a follower.
 func (t *Transport) acknowledged(term uint64, peer raft.ServerID, sent time.Time, lastLog uint64) {
 	t.progress.note(string(peer), lastLog, sent)
 	if r := t.raft.Load(); r != nil && t.lease.acknowledge(term, string(peer), sent, t.all.cfg.Lease) {
@@ -141,10 +140,10 @@ func (t *Transport) acknowledged(term uint64, peer raft.ServerID, sent time.Time
 	}
 }
 
-// Progress is what a follower last said of its log.
+// Progress is a follower's last reported log position.
 type Progress struct {
 	LastIndex uint64
-	At        time.Time // when what it answered was sent
+	At        time.Time // send time of the request that it responded to
 }
 
 type progress struct {
@@ -160,8 +159,7 @@ func (p *progress) note(peer string, lastIndex uint64, sent time.Time) {
 	}
 }
 
-// Progress returns how far a follower's log reaches, as far as this node, its
-// leader, has heard.
+// Progress returns the last log position that a follower has reported to this node as its leader.
 func (t *Transport) Progress(serverID string) Progress {
 	t.progress.mu.Lock()
 	defer t.progress.mu.Unlock()

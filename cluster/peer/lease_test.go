@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A lease runs from the majority's latest answers, and answers that come one upon the other do not each cost a look
-// at who votes.
+// A lease starts from the latest acknowledgements of a majority. Acknowledgements in quick succession do not each
+// recompute it.
 func TestLease(t *testing.T) {
 	const length = time.Second
 	voters := []string{"a", "b", "c", "d", "e"} // a leads: two others are needed
@@ -14,9 +14,9 @@ func TestLease(t *testing.T) {
 	var l lease
 	for i, c := range []struct {
 		peer   string
-		sent   time.Duration // since it began
+		sent   time.Duration // relative to began
 		extend bool
-		until  time.Duration // of the lease; 0: none
+		until  time.Duration // expected end of the lease; 0 for none
 	}{
 		{"b", 0, true, 0},
 		{"c", 10 * time.Millisecond, true, length},
@@ -24,7 +24,7 @@ func TestLease(t *testing.T) {
 		{"b", 12 * time.Millisecond, false, length + 10*time.Millisecond},
 		{"d", 14 * time.Millisecond, false, length + 10*time.Millisecond},
 		{"c", 15 * time.Millisecond, true, length + 14*time.Millisecond},
-		{"c", 13 * time.Millisecond, false, length + 14*time.Millisecond}, // it was overtaken
+		{"c", 13 * time.Millisecond, false, length + 14*time.Millisecond}, // arrives out of order
 	} {
 		extend := l.acknowledge(1, c.peer, began.Add(c.sent), length)
 		if extend {

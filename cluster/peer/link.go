@@ -16,13 +16,12 @@ import (
 )
 
 const (
-	// beatInterval is between two departures: heartbeats of all groups travel together, and at the
-	// same moments to all peers, as what costs an idle node its time is waking up. Raft brings the
-	// next heartbeat at most 200 ms after a response (see beatAhead), so none misses the next departure,
-	// and a lease is renewed in time.
+	// beatInterval is the time between heartbeat messages. The heartbeats of all groups are sent together, and to all
+	// peers at the same instant, because wakeups dominate the CPU cost of an idle node. Raft issues the next heartbeat
+	// at most 200 ms after a response (see beatAhead), so it makes the next message and leases are renewed in time.
 	beatInterval       = 400 * time.Millisecond
-	pingInterval       = time.Second     // an idle link is heard of this often
-	linkTimeout        = 3 * time.Second // a link whose beats are not answered is broken
+	pingInterval       = time.Second     // keepalive interval of an idle link
+	linkTimeout        = 3 * time.Second // a link counts as broken after this long without a response
 	slowTimeout        = time.Second     // a link that is silent for this long makes the router look for another path
 	maxInFlightBatches = 512             // heartbeat batches without a response
 )
@@ -32,22 +31,22 @@ var (
 	errNoResponse = errors.New("the peer is not responding")
 )
 
-// link gathers the heartbeats of all groups towards one peer.
+// link batches the heartbeats of all groups to one peer.
 type link struct {
-	wake    chan struct{} // the first beat waits
+	wake    chan struct{} // signals the first waiting beat
 	trouble chan struct{} // signals the router that the link is down or slow
 
 	observeClock func(r clustertime.Reading, sent time.Time) // may be nil
 
 	mu       sync.Mutex
 	isOpen   bool
-	opened   chan struct{} // closed when it next comes up; nil when nobody waits
-	cause    error         // why it is not open
+	opened   chan struct{} // closed when the link next comes up; nil if there are no waiters
+	cause    error         // why the link is down
 	waiting  []*beat
-	alarms   uint32 // goes with each message
-	urgent   bool   // the alarms changed since the last one
+	alarms   uint32 // sent with every message
+	urgent   bool   // the alarms have changed since the last message
 	number   uint64
-	inFlight []beatBatch // sent, in order, not yet answered
+	inFlight []beatBatch // sent and awaiting a response, in order
 	slow     *time.Timer // fires when the oldest batch in flight is overdue
 	failing  time.Time   // since when the link is down or slow; zero while it is healthy
 }
@@ -56,8 +55,7 @@ type link struct {
 type beat struct {
 	wire pb.RaftBeat
 	sent time.Time
-	// done is called once, with the answer or with what went wrong, from the
-	// link's goroutine; it must not block.
+	// done is called once with the response or an error. It runs on the link's goroutine and must not block.
 	done func(answer *pb.RaftBeatAnswer, err error)
 }
 
@@ -136,7 +134,7 @@ func (l *link) up() {
 	}
 }
 
-// comesUp is closed when the link comes up; while it is up, never.
+// comesUp returns a channel that is closed when the link comes up, or nil if it is already up.
 func (l *link) comesUp() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -149,7 +147,7 @@ func (l *link) comesUp() <-chan struct{} {
 	return l.opened
 }
 
-// down fails all beats under way.
+// down marks the link as down and fails all waiting and in-flight beats.
 func (l *link) down(cause error) {
 	l.mu.Lock()
 	l.isOpen, l.cause = false, fmt.Errorf("%w: %w", errDown, cause)
@@ -166,7 +164,7 @@ func (l *link) down(cause error) {
 	}
 }
 
-// add sends b soon, with the others.
+// add queues b for the next message.
 func (l *link) add(b *beat) error {
 	l.mu.Lock()
 	if !l.isOpen {
@@ -206,8 +204,8 @@ func (l *link) setAlarms(alarms uint32) {
 
 type linkStream = grpc.BidiStreamingClient[pb.RaftBeats, pb.RaftBeatAnswers]
 
-// run moves beats and answers until the stream breaks, or breaks it when the
-// peer is silent.
+// run sends beats and receives responses until the stream breaks. It breaks the connection if the peer stops
+// responding.
 func (l *link) run(ctx context.Context, cancel context.CancelFunc, stream linkStream, breakConn func()) error {
 	var broken error
 	ended := make(chan struct{})
@@ -227,8 +225,7 @@ func (l *link) run(ctx context.Context, cancel context.CancelFunc, stream linkSt
 	return err
 }
 
-// send is the writing half; nil means that the stream is over and the reading
-// half knows why.
+// send is the sending half of run. It returns nil if the stream has ended, in which case receive has the reason.
 func (l *link) send(ctx context.Context, stream linkStream, ended <-chan struct{}, breakConn func()) error {
 	ping := time.NewTimer(pingInterval)
 	defer ping.Stop()
@@ -272,7 +269,7 @@ func (l *link) send(ctx context.Context, stream linkStream, ended <-chan struct{
 	}
 }
 
-// untilDeparture is how long beats wait for each other; a change of the alarms waits for nothing.
+// untilDeparture returns the time until the next message is sent. A change of alarms is sent immediately.
 func (l *link) untilDeparture() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -282,8 +279,8 @@ func (l *link) untilDeparture() time.Duration {
 	return tick.Until(beatInterval)
 }
 
-// take makes the next message of what waits. On an idle link it is an empty
-// one, unless an earlier message is still unanswered.
+// take builds the next message from the waiting beats. On an idle link it builds an empty keepalive, unless an earlier
+// message is still in flight.
 func (l *link) take(idle bool) (*pb.RaftBeats, error) {
 	now := time.Now()
 	l.mu.Lock()

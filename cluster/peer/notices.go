@@ -7,11 +7,11 @@ import (
 )
 
 const (
-	noticeEvery = 10 * time.Minute // the same notice is not logged again sooner
-	noticeLimit = 1024             // notices remembered; beyond it the memory starts anew
+	noticeEvery = 10 * time.Minute // minimum interval between identical notices
+	noticeLimit = 1024             // number of notices remembered; the set is cleared when it is full
 )
 
-// notices logs what a peer does again and again once.
+// notices suppresses repeated log messages about a peer.
 type notices struct {
 	log  *slog.Logger
 	mu   sync.Mutex

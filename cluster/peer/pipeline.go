@@ -10,13 +10,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// pipeline replicates to one follower with more than one request on its way.
+// pipeline replicates to one follower with several requests in flight.
 type pipeline struct {
 	t      *Transport
 	id     raft.ServerID
 	stream appendStream
 	cancel context.CancelFunc
-	closed context.Context // ends with Close or the transport
+	closed context.Context // canceled when the pipeline or the transport is closed
 	sent   chan *appendPart
 	ready  chan raft.AppendFuture
 
@@ -41,12 +41,11 @@ type appendPart struct {
 	last    bool
 }
 
-// pipelineLag is how many entries a follower may be behind for a pipeline to begin: what Raft
-// sends in one request, the MaxAppendEntries of all groups. Outside of it nothing but the catching
-// up is on its way.
+// pipelineLag is the maximum lag, in entries, at which a follower gets a pipeline. It equals MaxAppendEntries, the size
+// of one request in all groups. A follower that lags more gets only catch-up requests.
 const pipelineLag = 64
 
-// AppendEntriesPipeline opens a stream to a follower that is in step.
+// AppendEntriesPipeline opens a stream to a follower that has caught up.
 func (t *Transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress) (raft.AppendPipeline, error) {
 	if r := t.raft.Load(); r != nil && t.Progress(string(id)).LastIndex+pipelineLag < r.LastIndex() {
 		t.prompt()
@@ -58,8 +57,8 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress
 	}
 	p := &pipeline{
 		t: t, id: id, stream: stream, cancel: cancel, closed: stream.Context(),
-		// One request is taken out before its answer is waited for, and one more is
-		// sent before it finds room: hence two less.
+		// Two requests are in flight outside the channel: one whose response receive is waiting for, and one that was
+		// sent before its sender blocks.
 		sent:  make(chan *appendPart, max(t.all.cfg.InFlight-2, 0)),
 		ready: make(chan raft.AppendFuture, t.all.cfg.InFlight),
 	}
@@ -95,12 +94,13 @@ func (p *pipeline) AppendEntries(r *raft.AppendEntriesRequest, resp *raft.Append
 		if _, err := p.send(next, new(raft.AppendEntriesResponse)); err != nil {
 			return nil, err
 		}
-		r.Entries = next.Entries // Raft goes on behind the last of them
+		r.Entries = next.Entries // Raft continues after the last of these entries
 	}
 	return f, nil
 }
 
-// following is what a leader sends after r, of entries up to end; nil: nothing, or it leads no more.
+// following builds the request after r, with entries up to index end. It returns nil if there are none, or if this node
+// is no longer the leader.
 func (t *Transport) following(r *raft.AppendEntriesRequest, end uint64) *raft.AppendEntriesRequest {
 	if len(r.Entries) == 0 {
 		return nil
@@ -117,12 +117,12 @@ func (t *Transport) following(r *raft.AppendEntriesRequest, end uint64) *raft.Ap
 	for i := last.Index + 1; i <= end; i++ {
 		e := new(raft.Log)
 		if err := t.entries.GetLog(i, e); err != nil {
-			return nil // Raft meets it, too, and knows what to do
+			return nil // Raft will hit the same error and handle it
 		}
 		next.Entries = append(next.Entries, e)
 	}
 	if leader.CurrentTerm() != r.Term || leader.State() != raft.Leader {
-		return nil // what was read may be another leader's
+		return nil // the entries just read may come from another leader
 	}
 	return next
 }
@@ -168,8 +168,8 @@ func (p *pipeline) awaitResponse(part *appendPart) error {
 	}
 }
 
-// receive completes requests in order. hashicorp/raft takes a future whose
-// request failed for a refusal and leaves the pipeline, which is right.
+// receive completes requests in order. hashicorp/raft treats a failed request as a rejection and leaves pipeline mode,
+// as intended.
 func (p *pipeline) receive() {
 	defer p.t.pipelines.remove(p)
 	defer p.cancel()
@@ -190,7 +190,7 @@ func (p *pipeline) receive() {
 		if err == nil && part.future.response.Success && !part.last {
 			continue
 		}
-		if err != nil { // Raft looks at the response alone, which may be that to an earlier part
+		if err != nil { // Raft checks only the response, which may be that of an earlier part
 			part.future.response.Success = false
 		}
 		part.future.complete(err)
@@ -200,7 +200,7 @@ func (p *pipeline) receive() {
 			return
 		}
 		if !part.future.response.Success {
-			return // Raft leaves the pipeline, too; nobody may wait for room in it
+			return // Raft leaves pipeline mode too; returning unblocks any sender
 		}
 	}
 }

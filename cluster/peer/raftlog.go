@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	raftLogEvery = 10 * time.Second // the same text of one Raft is not logged again sooner
-	raftLogLimit = 256              // texts remembered; hashicorp/raft has fewer
+	raftLogEvery = 10 * time.Second // minimum interval between identical messages of one Raft instance
+	raftLogLimit = 256              // distinct messages remembered; hashicorp/raft has fewer
 )
 
-// RaftLogger makes a logger for hashicorp/raft of ours. Raft's own news are for
-// debugging: what an operator should know of a group, its owner says. Raft also
-// repeats itself several times a second while a peer is down.
+// RaftLogger adapts a slog.Logger for hashicorp/raft. Raft's informational messages become debug messages, because each
+// group's owner logs the events that matter to operators. Repeats are suppressed, because Raft logs several times per
+// second while a peer is down.
 func RaftLogger(to *slog.Logger) hclog.Logger {
 	return &raftLogger{to: to.With("category", "ra"), seen: &raftTexts{last: make(map[string]time.Time)}}
 }
@@ -53,7 +53,7 @@ func (s *raftTexts) repeats(text string) bool {
 	return false
 }
 
-// level says how loud Raft's levels are here.
+// level maps Raft's log levels to lower slog levels.
 func level(l hclog.Level) slog.Level {
 	switch l {
 	case hclog.Error:
@@ -65,8 +65,8 @@ func level(l hclog.Level) slog.Level {
 	}
 }
 
-// aboutPeer says whether an error of Raft's is that a peer cannot be reached,
-// which the link to it has told once for all groups.
+// aboutPeer reports whether a Raft error message is about an unreachable peer. The link already logs that once for all
+// groups.
 func aboutPeer(text string) bool {
 	switch text {
 	case "failed to heartbeat to", "failed to appendEntries to", "failed to pipeline appendEntries",

@@ -25,7 +25,7 @@ func TestRequestWhoseSecondPartFailsIsNoSuccess(t *testing.T) {
 				to, from := follower.transports.Transport(1), leader.transports.Transport(1)
 				defer to.Close()
 				defer from.Close()
-				to.SetHeartbeatHandler(func(raft.RPC) {}) // it is open
+				to.SetHeartbeatHandler(func(raft.RPC) {}) // marks the transport as open
 				go func() {
 					(<-to.Consumer()).RespChan <- raft.RPCResponse{Response: &raft.AppendEntriesResponse{Term: 3, Success: true}}
 					(<-to.Consumer()).RespChan <- failed
@@ -51,7 +51,7 @@ func TestRequestWhoseSecondPartFailsIsNoSuccess(t *testing.T) {
 	}
 }
 
-// A snapshot of what a follower has applied long since does not take it back.
+// An old snapshot does not roll back a follower that has already applied later entries.
 func TestOlderSnapshotIsNotInstalled(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		members := cluster(t, memconn.New())
@@ -82,7 +82,8 @@ func TestOlderSnapshotIsNotInstalled(t *testing.T) {
 	})
 }
 
-// A snapshot of a follower's own that is written while it gets a newer one ends last: Raft takes its log to end there.
+// A follower's own snapshot can finish after it has installed a newer one. Raft then believes that its log ends at the
+// older snapshot.
 func TestSnapshotThatWasForgottenIsInstalledAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		members := cluster(t, memconn.New())

@@ -20,7 +20,7 @@ const (
 	// maxMessageBytes admits whatever a log can store: an entry of 1 GiB and the fields around it. That
 	// is a body of 512 MiB, the highest max_message_size, with room for its properties and its batch.
 	maxMessageBytes  = 1<<30 + 1<<20
-	maxStreams       = 8192 // of one connection: a few a group
+	maxStreams       = 8192 // per connection; each group uses a few
 	maxHeaderBytes   = 16 << 10
 	handshakeTimeout = 5 * time.Second
 	streamWindow     = 4 << 20 // unread bytes of one stream
@@ -38,19 +38,19 @@ func readBufferBytes(withTLS bool) int {
 	return 64 << 10
 }
 
-// ServerConfig is what a Server needs. Fields without a default are required.
+// ServerConfig configures a Server. Fields without a default are required.
 type ServerConfig struct {
 	Identity Identity
-	TLS      *tls.Config // nil: plain text, for loopback alone
-	// CheckPeer says whether a certificate entitles its holder to a ServerID; required with TLS.
+	TLS      *tls.Config // nil means plaintext, which is only for loopback
+	// CheckPeer verifies that a certificate is valid for a ServerID. It is required with TLS.
 	CheckPeer func(state tls.ConnectionState, serverID string) error
-	// Open names the calls that are served while either side has no cluster id
-	// yet, by full method name ("/warren.v1.Bootstrap/Promise"); default none.
+	// Open reports whether a method is served while either side has no cluster ID yet. It gets the full method name,
+	// such as "/warren.v1.Bootstrap/Promise". By default no method is.
 	Open   func(method string) bool
 	Logger *slog.Logger // default slog.Default()
 }
 
-// Validate reports what is missing.
+// Validate checks that the required fields are set.
 func (c *ServerConfig) Validate() error {
 	switch {
 	case c.Identity.ServerID == "" || c.Identity.ClusterID == nil:
@@ -95,8 +95,8 @@ func NewServer(cfg ServerConfig) (*Server, error) {
 		grpc.MaxSendMsgSize(maxMessageBytes),
 		grpc.MaxConcurrentStreams(maxStreams),
 		grpc.MaxHeaderListSize(maxHeaderBytes),
-		// No request's headers are remembered for the next: each says how much time it has left, another text
-		// every time, and those of many calls ago would keep pages of the heap that hold nothing else.
+		// Disable the HPACK header table. Every request has a different timeout header, and old values in the table
+		// would pin otherwise empty heap pages.
 		grpc.HeaderTableSize(0),
 		grpc.ConnectionTimeout(handshakeTimeout),
 		grpc.StaticStreamWindowSize(streamWindow),
@@ -111,12 +111,12 @@ func NewServer(cfg ServerConfig) (*Server, error) {
 	return s, nil
 }
 
-// RegisterService adds a service; all of them before Run.
+// RegisterService adds a service. It must be called before Run.
 func (s *Server) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	s.grpc.RegisterService(desc, impl)
 }
 
-// Run serves l until ctx ends; then every handler has returned.
+// Run serves l until ctx is canceled. It returns after all handlers have returned.
 func (s *Server) Run(ctx context.Context, l net.Listener) error {
 	stop := context.AfterFunc(ctx, s.grpc.Stop)
 	defer s.grpc.Stop()

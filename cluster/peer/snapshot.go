@@ -16,34 +16,33 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// Bodies are what a snapshot needs beside the state: the payloads of the entries
-// that the state has unsettled messages of. They go past Raft, which sees the state.
+// Bodies transfers a snapshot's payload: the entries that hold the unsettled messages of its state. The payload
+// bypasses Raft, which sees only the state.
 type Bodies interface {
-	// Send calls to for each body of the entries behind have, up to through, in the
-	// order of their indexes; they go to the node serverID. It returns the entry up
-	// to which all that was left out is settled, though by the state it may not be.
+	// Send calls to, in index order, for the body of each live entry in (have, through]. serverID is the recipient. It
+	// returns the index by which all omitted messages are settled, although they may be live in the snapshot.
 	Send(serverID string, have, through uint64, to func(index, term uint64, payload []byte) error) (settledBy uint64, err error)
-	// Receive begins to take bodies in from the leader of a term; it ends what was begun before.
+	// Receive starts a transfer from the leader of term, and aborts any earlier transfer.
 	Receive(term uint64) BodySink
 }
 
-// BodySink takes in the bodies of one snapshot.
+// BodySink receives the bodies of one snapshot.
 type BodySink interface {
-	// Have is up to which entry all bodies are here already.
+	// Have returns the index up to which all bodies are already present.
 	Have() uint64
-	// Adopt takes a body in. It may keep payload.
+	// Adopt ingests a body. It may retain payload.
 	Adopt(index, term uint64, payload []byte) error
-	// Finish returns when all bodies are durable, and Raft may have the state.
+	// Finish returns once all bodies are durable. Only then may Raft install the state.
 	Finish(settledBy uint64) error
 }
 
-// Carry says whose bodies go with the group's snapshots, before Raft runs. Without
-// it only the state is sent.
+// Carry sets the source of the group's snapshot payloads. Call it before Raft starts. Without it, only the state is
+// sent.
 func (t *Transport) Carry(b Bodies) { t.bodies.Store(&b) }
 
 const (
 	snapshotChunkBytes = 256 << 10
-	// maxBodyBytes is the largest body that is put together again from its parts.
+	// maxBodyBytes limits the size of a body that is reassembled from parts.
 	maxBodyBytes = maxMessageBytes
 )
 
@@ -52,9 +51,8 @@ var (
 	errDeposed  = errors.New("the snapshot was canceled because the leader changed")
 )
 
-// InstallSnapshot streams a snapshot and its bodies to a follower. It takes as long
-// as it takes; a follower that falls silent breaks the connection. While the
-// follower is down it waits, for the reason that AppendEntries gives.
+// InstallSnapshot streams a snapshot and its bodies to a follower. It has no timeout, because the connection breaks if
+// the follower goes silent. Like AppendEntries, it waits while the follower is down.
 func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, r *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	if err := t.reachable(id, r.Term); err != nil {
 		return fmt.Errorf("send snapshot to %s: %w", id, err)
@@ -72,7 +70,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, r *r
 	s := snapshotSender{t: t, to: string(id), stream: stream, term: r.Term}
 	began := time.Now()
 	err = s.send(r, data)
-	if errors.Is(err, io.EOF) { // the answer says why the stream is over
+	if errors.Is(err, io.EOF) { // the response has the reason why the stream ended
 		err = nil
 	}
 	if err == nil {
@@ -91,8 +89,8 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, r *r
 	return nil
 }
 
-// reachable returns when the group answers at a peer; an error that it was away
-// makes Raft choose the snapshot anew.
+// reachable waits until the group responds on a peer. If it had to wait, it returns an error, so that Raft picks the
+// newest snapshot again.
 func (t *Transport) reachable(id raft.ServerID, term uint64) error {
 	for waited := false; ; waited = true {
 		client, _, err := t.client(id)
@@ -124,7 +122,7 @@ type snapshotSender struct {
 	to     string // ServerID
 	stream pb.Raft_InstallSnapshotClient
 	term   uint64
-	chunk  *pb.RaftSnapshotChunk // of bodies, being filled
+	chunk  *pb.RaftSnapshotChunk // the chunk of bodies that is being filled
 	filled int
 	bodies int
 	bytes  int64
@@ -158,7 +156,7 @@ func (s *snapshotSender) send(r *raft.InstallSnapshotRequest, data io.Reader) er
 	return s.state(data)
 }
 
-// body sends a body, with others or in parts.
+// body sends one body. Small bodies share a chunk, and large ones are split.
 func (s *snapshotSender) body(index, term uint64, payload []byte) error {
 	if r := s.t.raft.Load(); r != nil && (r.State() != raft.Leader || r.CurrentTerm() != s.term) {
 		return errDeposed
@@ -183,7 +181,7 @@ func (s *snapshotSender) body(index, term uint64, payload []byte) error {
 	return nil
 }
 
-// bodyHeadBytes is what a body costs beside its data, about.
+// bodyHeadBytes is the approximate encoding overhead of a body.
 const bodyHeadBytes = 24
 
 func (s *snapshotSender) flush() error {
@@ -219,8 +217,8 @@ func (s *snapshotSender) state(data io.Reader) error {
 	}
 }
 
-// InstallSnapshot serves a leader that sends its snapshot. Raft hears of it when all
-// bodies are here, so that it goes on meanwhile: it hears its leader and votes.
+// InstallSnapshot receives a snapshot from a leader. Raft gets it only after all bodies have arrived, so it keeps
+// handling its leader's requests and votes during the transfer.
 func (ts *Transports) InstallSnapshot(stream pb.Raft_InstallSnapshotServer) error {
 	first, err := stream.Recv()
 	if err != nil {
@@ -283,7 +281,7 @@ func (t *Transport) hasSnapshot(r *raft.Raft, head *pb.RaftSnapshotHead) bool {
 	return t.entries.GetLog(head.LastLogIndex, &last) == nil && last.Term == head.LastLogTerm
 }
 
-// countedSnapshot counts what comes: the replica shows nothing of it before all is there.
+// countedSnapshot counts received bytes, because the replica shows no other progress until the transfer is complete.
 type countedSnapshot struct {
 	pb.Raft_InstallSnapshotServer
 	bytes *atomic.Uint64
@@ -298,7 +296,7 @@ func (s countedSnapshot) Recv() (*pb.RaftSnapshotChunk, error) {
 	return chunk, err
 }
 
-// receiveBodies says which bodies are here already and takes in the others.
+// receiveBodies tells the leader which bodies are already present, and ingests the rest.
 func (t *Transport) receiveBodies(stream pb.Raft_InstallSnapshotServer, head *pb.RaftSnapshotHead) error {
 	var sink BodySink
 	answer := &pb.RaftSnapshotAnswer{}
@@ -309,7 +307,7 @@ func (t *Transport) receiveBodies(stream pb.Raft_InstallSnapshotServer, head *pb
 	if err := stream.Send(answer); err != nil {
 		return err
 	}
-	var whole []byte // what has come of a body
+	var whole []byte // the parts of the current body received so far
 	for {
 		chunk, err := stream.Recv()
 		if err != nil {
@@ -347,7 +345,7 @@ func (t *Transport) receiveBodies(stream pb.Raft_InstallSnapshotServer, head *pb
 	}
 }
 
-// receiving tells whether a snapshot of this term may still be taken in.
+// receiving returns an error if a snapshot from this term can no longer be accepted.
 func (t *Transport) receiving(term uint64) error {
 	if t.ctx.Err() != nil {
 		return status.Error(codes.Unavailable, ErrTransportClosed.Error())

@@ -8,8 +8,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
-// throttle bounds the bytes a second of all snapshots that this node sends, so that
-// they leave room for what clients wait for.
+// throttle limits the combined rate of all snapshots that this node sends, to leave bandwidth for client traffic.
 type throttle struct {
 	perSecond int64
 

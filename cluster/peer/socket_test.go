@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Over real sockets: the kernel's refusal is the one that succession looks for. Heartbeats may be
-// missing for so long here that nobody stands for election by that, however busy the machine is.
+// Fast failover must recognize a connection refusal from a real kernel. The heartbeat timeout is long enough that it
+// cannot cause an election, however busy the machine is.
 func TestKilledLeaderIsSucceededAtOnceOverSockets(t *testing.T) {
 	const patience = 20 * time.Second
 	var members []*member
@@ -37,7 +37,7 @@ func TestKilledLeaderIsSucceededAtOnceOverSockets(t *testing.T) {
 		}
 		return true
 	})
-	leader.stop() // closes its sockets as the end of a process does
+	leader.stop() // closes its sockets, as a process exit does
 	leader.leave()
 	rest := members[1:]
 	took := await(t, "a new leader", 2*time.Minute, func() bool { return leaderOf(rest) != nil })

@@ -15,7 +15,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// ErrTransportClosed is returned for what is asked of a transport after Close.
+// ErrTransportClosed is returned by calls on a transport after Close.
 var ErrTransportClosed = errors.New("raft transport is closed")
 
 // Transport is the raft.Transport of one group.
@@ -27,16 +27,16 @@ type Transport struct {
 	ctx           context.Context
 	cancel        context.CancelFunc
 	raft          atomic.Pointer[raft.Raft] // nil before Attach
-	entries       raft.LogStore             // Raft's; set before it
+	entries       raft.LogStore             // Raft's log; set before raft
 	open          atomic.Bool               // Raft has started, so requests for the group are served
-	followed      atomic.Pointer[string]    // the leader last heard
+	followed      atomic.Pointer[string]    // the leader that last contacted this replica
 	ineligible    atomic.Bool               // this node refuses leadership transfers
 	recoveryEpoch atomic.Uint64             // of the local replica; see Live
 	lease         lease
 	progress      progress
 	pipelines     pipelines
-	received      atomic.Uint64                      // bytes of snapshots
-	bodies        atomic.Pointer[Bodies]             // nil: snapshots are the state alone
+	received      atomic.Uint64                      // snapshot bytes received
+	bodies        atomic.Pointer[Bodies]             // nil if snapshots have no payload
 	demote        atomic.Pointer[func(string) error] // nil: demotion requests are refused
 
 	beatWaiting atomic.Bool // a heartbeat is waiting for Raft's main loop
@@ -56,8 +56,8 @@ func newTransport(all *Transports, group uint64) *Transport {
 	}
 }
 
-// Attach tells the transport whose it is, right after raft.NewRaft, and what log Raft keeps.
-// Without it no heartbeat is acknowledged, there is no lease and no fast failover, and the end of a burst waits.
+// Attach connects the transport to its Raft instance and log. Call it right after raft.NewRaft. Without it, no
+// heartbeat is acknowledged, there is no lease and no fast failover, and the last entries of a burst are delayed.
 func (t *Transport) Attach(r *raft.Raft, entries raft.LogStore) {
 	t.entries = entries
 	t.raft.Store(r)
@@ -66,7 +66,7 @@ func (t *Transport) Attach(r *raft.Raft, entries raft.LogStore) {
 // Yield sets whether this node refuses leadership transfers.
 func (t *Transport) Yield(yes bool) { t.ineligible.Store(yes) }
 
-// Consumer is where Raft takes its requests from.
+// Consumer returns the channel from which Raft reads incoming requests.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.consumer }
 
 // LocalAddr is this node's ServerID.
@@ -84,14 +84,14 @@ func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.Server
 // is unsafe and never called: see serveBeat.
 func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) { t.open.Store(true) }
 
-// Close ends everything under way; the group is no longer served here.
+// Close aborts all requests in flight and stops serving the group on this node.
 func (t *Transport) Close() error {
 	t.cancel()
 	t.all.drop(t)
 	return nil
 }
 
-// header is what every request of a peer says of its sender.
+// header returns the RPC header that identifies serverID as the sender.
 func header(serverID string) raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(serverID), Addr: []byte(serverID)}
 }
@@ -190,8 +190,8 @@ func (t *Transport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, _ *raft.T
 	return nil
 }
 
-// Vote serves both kinds of vote. A process that has just started waits: its
-// predecessor may have promised a leader not to vote for as long as a lease.
+// Vote serves vote and pre-vote requests. A process that has just started waits for one lease period, because its
+// predecessor may have promised a leader not to vote.
 func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.RaftVoteAnswer, error) {
 	t, err := ts.find(r.Group)
 	if err != nil {
@@ -235,7 +235,7 @@ func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.Raft
 	return &pb.RaftVoteAnswer{Term: a.Term, Granted: a.Granted, LeaseReleased: a.Term >= r.Term && t.lease.releases(r.Term)}, nil
 }
 
-// TimeoutNow serves a leader that hands its leadership to this node.
+// TimeoutNow serves a leader that transfers leadership to this node.
 func (ts *Transports) TimeoutNow(ctx context.Context, r *pb.RaftTimeoutNowRequest) (*pb.RaftTimeoutNowAnswer, error) {
 	t, err := ts.find(r.Group)
 	if err != nil {

@@ -36,8 +36,8 @@ func TestKilledLeaderIsSucceededAtOnce(t *testing.T) {
 	})
 }
 
-// A leader whose process is back before anybody dials it again is not missed by a refusal: the
-// one that answers says that it is another.
+// If a leader restarts before any peer redials it, no dial is refused. The peers detect the restart from the identity
+// of the process that responds.
 func TestLeaderThatIsBackAtOnceIsSucceededAtOnce(t *testing.T) {
 	for name, next := range map[string]struct {
 		incarnation string
@@ -119,7 +119,7 @@ func TestLeaseEndsBeforeAnotherLeaderCanBe(t *testing.T) {
 		time.Sleep(2 * time.Second) // another candidate may have been about to replace it
 		leader := awaitLeader(t, members)
 		await(t, "a lease", time.Second, func() bool { return leader.transport.Lease().After(time.Now()) })
-		for range 100 { // while all is well it is never lost
+		for range 100 { // a healthy leader never loses its lease
 			time.Sleep(17 * time.Millisecond)
 			if !leader.transport.Lease().After(time.Now()) {
 				t.Fatalf("no lease in a healthy group")
@@ -254,8 +254,8 @@ func TestLargeEntriesArriveInChunks(t *testing.T) {
 	})
 }
 
-// While a request is on its way Raft is told once of all that is proposed, and sends then no more
-// than fits into one request.
+// While a request is in flight, Raft gets a single wakeup for all new proposals, and then sends only one request's
+// worth of entries.
 func TestEndOfABurstIsCommittedWithIt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()

@@ -13,30 +13,27 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// keyGroup is the metadata of an Append stream that names its group.
+// keyGroup is the metadata key for the group of an Append stream.
 const keyGroup = "warren-group"
 
-// TransportsConfig is what Transports need. Fields without a default are required.
+// TransportsConfig configures Transports. Fields without a default are required.
 type TransportsConfig struct {
 	Identity Identity
 	Conns    *Conns
-	// Lease is how long a follower that answered keeps from electing another
-	// leader, counted from when the leader sent what was answered: half of Raft's
-	// HeartbeatTimeout; default 500 ms.
+	// Lease is how long a follower refrains from electing another leader, counted from when the leader sent the request
+	// that it acknowledged. It is half of Raft's HeartbeatTimeout. The default is 500 ms.
 	Lease time.Duration
 	// CallTimeout bounds votes and heartbeats; default 1 s.
 	CallTimeout time.Duration
-	// InFlight is how many append requests to one follower are on their way at
-	// once: a second one hides the network while the first is synced, more only
-	// make them smaller; default 2.
+	// InFlight is the number of concurrent append requests per follower. A second request hides network latency while
+	// the first is synced. More only make the requests smaller. The default is 2.
 	InFlight int
 	// Alarms, if set, is called with the resource alarms in each peer's heartbeats. It must not block.
 	Alarms func(serverID string, alarms uint32)
 	// Comes, if set, reports whether a replica that is not open yet is about to be opened, so that it is not
 	// mistaken for a lost one.
 	Comes func(group uint64) bool
-	// SnapshotRate bounds the bytes a second of the snapshots that this node sends,
-	// all together; default 128 MiB.
+	// SnapshotRate limits the combined bytes per second of the snapshots that this node sends. The default is 128 MiB.
 	SnapshotRate int64
 	Logger       *slog.Logger // default slog.Default()
 }
@@ -88,7 +85,7 @@ func NewTransports(cfg TransportsConfig, server *Server) (*Transports, error) {
 	failOver := func(serverID string) {
 		select {
 		case ts.dead <- serverID:
-		default: // many nodes at once: the followers' timers are the fallback
+		default: // many nodes died at once; fall back to the election timeouts
 		}
 	}
 	cfg.Conns.watchSuspect(failOver)
@@ -96,8 +93,7 @@ func NewTransports(cfg TransportsConfig, server *Server) (*Transports, error) {
 	return ts, nil
 }
 
-// Transport returns the transport of a group, making it when there is none. It
-// is gone once closed; then the next call makes a new one.
+// Transport returns a group's transport. It creates one if there is none or the previous one was closed.
 func (ts *Transports) Transport(group uint64) *Transport {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
@@ -127,7 +123,7 @@ func (ts *Transports) drop(t *Transport) {
 	}
 }
 
-// Run watches over leaders' processes until ctx ends.
+// Run starts fast failover elections when a leader's process exits, until ctx is canceled.
 func (ts *Transports) Run(ctx context.Context) error {
 	var elections sync.WaitGroup
 	defer elections.Wait()
@@ -159,7 +155,7 @@ func (ts *Transports) ledBy(serverID string) []*Transport {
 	return led
 }
 
-// Link serves the beats of one peer.
+// Link serves the heartbeats of one peer.
 func (ts *Transports) Link(stream pb.Raft_LinkServer) error {
 	caller, _ := CallerOf(stream.Context())
 	if err := stream.SendHeader(ts.cfg.Identity.process()); err != nil {

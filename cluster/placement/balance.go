@@ -5,13 +5,13 @@ import (
 	"slices"
 )
 
-// Group is a group and where its replicas are.
+// Group describes the placement of a queue group.
 type Group struct {
 	ID        uint64
 	Replicas  []string
-	Preferred string // its replica stays
-	Queues    int    // in it
-	Chosen    bool   // its preferred node leads it whatever the balance
+	Preferred string // the preferred leader, whose replica is never moved
+	Queues    int    // number of queues in the group
+	Chosen    bool   // an operator has pinned the preferred leader
 }
 
 // Move takes a group's replica from one node to another.
@@ -20,16 +20,15 @@ type Move struct {
 	From, To string
 }
 
-// gain is what a move is good for.
+// gain is the benefit of a move.
 type gain struct {
-	zones int // how much better the group is spread over zones
-	load  int // by how much the one node holds more than the other
+	zones int // improvement in the group's spread over zones
+	load  int // how many more replicas the source node has than the destination
 }
 
-// Balance finds the best single move of a replica between open nodes, if any makes
-// things better: one that spreads a group over more zones, else one from a node to
-// another that holds at least two replicas fewer and is no worse a zone for the group.
-// Each such move makes a sum smaller, so moves end.
+// Balance returns the best single replica move between open nodes, if any is an improvement. It prefers a move that
+// spreads a group over more zones. Otherwise it moves a replica to a node with at least two fewer, without worsening
+// the zone spread. Each move reduces the total imbalance, so balancing terminates.
 func Balance(nodes []Node, groups []Group) (best Move, ok bool) {
 	byID := make(map[string]Node, len(nodes))
 	for _, n := range nodes {

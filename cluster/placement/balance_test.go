@@ -37,8 +37,7 @@ func TestBalance(t *testing.T) {
 	}
 }
 
-// Moves end, and then no two nodes differ by more than one replica unless zones or
-// preferences keep them.
+// Balancing terminates. Nodes then differ by at most one replica, unless zones or preferred leaders prevent that.
 func TestBalanceEnds(t *testing.T) {
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 0))
@@ -81,7 +80,7 @@ func TestBalanceEnds(t *testing.T) {
 				}
 			}
 		}
-		for _, g := range groups { // spread over as many zones as there are
+		for _, g := range groups { // each group uses as many zones as possible
 			seen, all := map[string]bool{}, map[string]bool{}
 			for _, n := range nodes {
 				all[n.Zone] = true

@@ -3,14 +3,15 @@ package placement
 import "slices"
 
 const (
-	unevenness = 0.1 // what part of an even share of the queues a node may lead more or less
-	few        = 8   // queues more or less, which are not worth a move: they are led where their clients are
+	unevenness = 0.1 // tolerated deviation from an even share of the queues, as a fraction
+	few        = 8   // tolerated deviation in queues; so few are better left on their clients' nodes
 )
 
-// Exchange finds two groups, of which neither has a chosen leader, whose preferred nodes are to change places, so that the nodes lead more alike by
-// the queues in their groups: one of a node that leads more than its share, or than one that leads less. Each
-// exchange makes the sum of the squares of what the nodes lead smaller, by more than what counts as even, so
-// exchanges end, and a few queues more or less turn none of them back.
+// Exchange finds two groups that should swap their preferred leaders, to even out the number of queues that each node
+// leads. Neither group is pinned, and at least one of the two nodes leads more or less than its share.
+//
+// Each swap reduces the sum of the squared queue counts by more than the tolerance. Swapping therefore terminates, and
+// a change of a few queues never reverses a swap.
 func Exchange(nodes []Node, groups []Group) (more, less uint64, ok bool) {
 	leads, total := make(map[string]int), 0
 	for _, n := range nodes {
@@ -38,7 +39,7 @@ func Exchange(nodes []Node, groups []Group) (more, less uint64, ok bool) {
 			if a.Chosen || b.Chosen || shift <= 0 || float64(between) <= slack || float64(gain) < slack*slack || gain < best {
 				continue
 			}
-			copies := 0 // a replica that is not there yet costs more than one that is
+			copies := 0 // prefer swaps that need fewer new replicas
 			if !slices.Contains(a.Replicas, b.Preferred) {
 				copies++
 			}

@@ -33,7 +33,7 @@ func TestExchange(t *testing.T) {
 	}
 }
 
-// Exchanges end, and then each node leads its share, as near as groups of that size allow.
+// Swapping terminates. Each node then leads its share, as closely as the group sizes allow.
 func TestExchangesEnd(t *testing.T) {
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 0))

@@ -13,15 +13,13 @@ import (
 // Node is a node of the cluster.
 type Node struct {
 	ID     string
-	Zone   string // empty: all such nodes count as one zone
+	Zone   string // all nodes without a zone count as one zone
 	Load   int    // replicas it holds already
-	Closed bool   // it keeps what it holds and takes nothing new
+	Closed bool   // keeps its replicas but gets no new ones
 }
 
-// Choose adds open nodes to keep until there are count of them, or no more nodes. The
-// next one is always of the zone that holds the fewest so far, of those the
-// least loaded, of those the one with the smallest ID. The answer starts with
-// keep, in its order.
+// Choose extends keep with open nodes until it has count nodes or none are left. It picks from the zone with the fewest
+// replicas so far, and breaks ties by lowest load and then by lowest ID. The result starts with keep, in order.
 func Choose(nodes []Node, keep []string, count int) []string {
 	chosen := slices.Clone(keep)
 	inZone := make(map[string]int)
@@ -49,8 +47,8 @@ func Choose(nodes []Node, keep []string, count int) []string {
 	return chosen
 }
 
-// Without takes a replica away from a node and gives it to another if fewer than count are left. ok
-// is false when there is no other node that could take it.
+// Without removes the replica on node gone, and adds a replacement if fewer than count remain. ok is false if no node
+// can take the replacement.
 func Without(nodes []Node, replicas []string, gone string, count int) (left []string, ok bool) {
 	others := slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool { return n.ID == gone })
 	left = slices.DeleteFunc(slices.Clone(replicas), func(id string) bool { return id == gone })
@@ -58,9 +56,8 @@ func Without(nodes []Node, replicas []string, gone string, count int) (left []st
 	return left, len(left) >= min(count, len(replicas))
 }
 
-// Groups places several new groups that prefer one node, each with up to
-// replicas nodes, the preferred one first. What the earlier groups take counts
-// as load for the later ones.
+// Groups places several new groups with the same preferred leader. Each gets up to replicas nodes, the preferred one
+// first. Earlier groups count as load for later ones.
 func Groups(nodes []Node, preferred string, groups, replicas int) [][]string {
 	nodes = slices.Clone(nodes)
 	sets := make([][]string, 0, groups)
@@ -72,7 +69,7 @@ func Groups(nodes []Node, preferred string, groups, replicas int) [][]string {
 	return sets
 }
 
-// Hold counts a replica more for each of the nodes of set.
+// Hold increments the load of each node in set.
 func Hold(nodes []Node, set []string) {
 	for i := range nodes {
 		if slices.Contains(set, nodes[i].ID) {

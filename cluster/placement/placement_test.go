@@ -56,7 +56,7 @@ func TestGroupsBalance(t *testing.T) {
 			}
 		}
 	}
-	// 84 replicas in zones of 3, 2 and 2 nodes, one of each group in each zone.
+	// There are 84 replicas in zones of 3, 2 and 2 nodes. Each group has one replica per zone.
 	for _, n := range nodes {
 		if n.Load < 8 || n.Load > 15 {
 			t.Errorf("%s holds %d of 84 replicas", n.ID, n.Load)

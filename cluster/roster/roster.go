@@ -30,43 +30,43 @@ type Conns interface {
 	Conn(serverID string) (*grpc.ClientConn, error)
 }
 
-// Local is what this node knows of its own clients, and of itself.
+// Local gives access to this node and its clients.
 type Local interface {
 	// Close closes a connection by its name; false when there is none.
 	Close(name, reason string) bool
 	// Channels counts the open channels of a user.
 	Channels(user string) int
-	// Answer answers a question that another node's operator has.
+	// Answer handles an administrative query from another node.
 	Answer(ctx context.Context, question []byte) []byte
 	// Maintain drains the node, or revives it.
 	Maintain(ctx context.Context, drained bool) error
 }
 
-// Limits are those of vhosts and users, as this node knows them.
+// Limits provides the vhost and user limits, as this node knows them.
 type Limits interface {
 	VHostConnections(vhost string) (limit int64, set bool)
 	UserConnections(user string) (limit int64, set bool)
 }
 
-// Config is what a Roster is made of.
+// Config configures a Roster.
 type Config struct {
 	Conns  Conns
-	Others func() []string // ServerIDs of the other living nodes
+	Others func() []string // ServerIDs of the other live nodes
 	Limits Limits
 	Local  Local
-	Logger *slog.Logger // slog.Default()
+	Logger *slog.Logger // default slog.Default()
 	// Yield closes this node's MQTT connection with a client ID, for TakeOver on another node. It returns when the
 	// connection is closed, or false if the connection outranks the new one. Nil means that there are no such connections.
 	Yield func(ctx context.Context, vhost, clientID string, rank uint64) bool
 }
 
-// Roster is this node's part, and its way to the others'.
+// Roster counts this node's connections and queries the rosters of the other nodes.
 type Roster struct {
 	pb.UnimplementedRosterServer
 	cfg Config
 
 	mu     sync.Mutex
-	vhosts map[string]int // connections that were let in, by vhost
+	vhosts map[string]int // admitted connections by vhost
 	users  map[string]int
 
 	containers sync.Map // the containers that this node's connections have claimed
@@ -86,10 +86,9 @@ func New(cfg Config) (*Roster, error) {
 // Register adds the service to a gRPC server.
 func (r *Roster) Register(s grpc.ServiceRegistrar) { pb.RegisterRosterServer(s, r) }
 
-// Admit lets a connection in, or refuses it with RabbitMQ's text, of kind
-// auth.ErrNotAllowed. It counts before it asks: of clients that come at once to
-// several nodes, too many are refused rather than let in. release is called once,
-// at the connection's end.
+// Admit admits a connection, or returns an auth.ErrNotAllowed error with RabbitMQ's text. It counts the connection
+// before it queries the other nodes, so concurrent logins on several nodes err toward refusal. Call release once, when
+// the connection closes.
 func (r *Roster) Admit(ctx context.Context, vhost, user string) (release func(), err error) {
 	r.count(vhost, user, 1)
 	release = func() { r.count(vhost, user, -1) }
@@ -122,7 +121,7 @@ func add(counts map[string]int, name string, n int) {
 	}
 }
 
-// exceeds says whether there are more connections than that in a vhost, or of a user.
+// exceeds reports whether a vhost or a user has more than limit connections in the cluster.
 func (r *Roster) exceeds(ctx context.Context, limit int64, vhost, user string) bool {
 	connections, _ := r.own(vhost, user)
 	if int64(connections) > limit {
@@ -134,7 +133,7 @@ func (r *Roster) exceeds(ctx context.Context, limit int64, vhost, user string) b
 	return int64(connections) > limit
 }
 
-// own counts what this node has, of a vhost or of a user.
+// own returns this node's counts for a vhost or a user.
 func (r *Roster) own(vhost, user string) (connections, channels int) {
 	r.mu.Lock()
 	connections = r.users[user]
@@ -162,8 +161,7 @@ func (r *Roster) counts(ctx context.Context, vhost, user string) []*pb.RosterCou
 	})
 }
 
-// CloseConnection closes a connection, wherever it is; false when no node that
-// answers has it.
+// CloseConnection closes a connection on any node. It returns false if no responding node has it.
 func (r *Roster) CloseConnection(ctx context.Context, name, reason string) bool {
 	if r.cfg.Local.Close(name, reason) {
 		return true
@@ -203,7 +201,7 @@ func (r *Roster) AskAll(ctx context.Context, question []byte) [][]byte {
 	return append([][]byte{own}, <-theirs...)
 }
 
-// MaintainNode has another node drain itself, or revive, and returns when it has.
+// MaintainNode drains or revives another node, and waits until that is done.
 func (r *Roster) MaintainNode(ctx context.Context, serverID string, drained bool) error {
 	conn, err := r.cfg.Conns.Conn(serverID)
 	if err == nil {
@@ -247,7 +245,7 @@ func queryOthers[T any](ctx context.Context, r *Roster, question func(context.Co
 	return got
 }
 
-// Count answers another node.
+// Count returns this node's counts to another node.
 func (r *Roster) Count(_ context.Context, q *pb.RosterCountRequest) (*pb.RosterCountReply, error) {
 	if id := q.GetContainerId(); id != "" {
 		_, claimed := r.containers.Load(container{q.GetVhost(), id})
@@ -257,7 +255,7 @@ func (r *Roster) Count(_ context.Context, q *pb.RosterCountRequest) (*pb.RosterC
 	return &pb.RosterCountReply{Connections: uint64(connections), Channels: uint64(channels)}, nil
 }
 
-// Close answers another node.
+// Close closes a connection at another node's request.
 func (r *Roster) Close(ctx context.Context, q *pb.RosterCloseRequest) (*pb.RosterCloseReply, error) {
 	if t := q.GetTakeover(); t != nil {
 		return &pb.RosterCloseReply{Outranked: r.cfg.Yield != nil && !r.cfg.Yield(ctx, t.GetVhost(), t.GetClientId(), t.GetRank())}, nil
@@ -265,12 +263,12 @@ func (r *Roster) Close(ctx context.Context, q *pb.RosterCloseRequest) (*pb.Roste
 	return &pb.RosterCloseReply{Found: r.cfg.Local.Close(q.GetName(), q.GetReason())}, nil
 }
 
-// Ask answers another node.
+// Ask serves an administrative query from another node.
 func (r *Roster) Ask(ctx context.Context, q *pb.RosterAskRequest) (*pb.RosterAskReply, error) {
 	return &pb.RosterAskReply{Answer: r.cfg.Local.Answer(ctx, q.GetQuestion())}, nil
 }
 
-// Maintain answers another node.
+// Maintain drains or revives this node at another node's request.
 func (r *Roster) Maintain(ctx context.Context, q *pb.RosterMaintainRequest) (*pb.RosterMaintainReply, error) {
 	return &pb.RosterMaintainReply{}, r.cfg.Local.Maintain(ctx, q.GetDrained())
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// node is a Roster that others can ask, and all that it works with.
+// node is a Roster with a server and fake dependencies.
 type node struct {
 	*Roster
 	t       *testing.T
@@ -26,10 +26,10 @@ type node struct {
 	id      string
 	vhost   map[string]int64
 	user    map[string]int64
-	clients []string // names
+	clients []string // connection names
 	closed  []string
 	drained bool
-	asked   atomic.Int32 // for a connection to another node
+	asked   atomic.Int32 // counts requests for a connection to another node
 }
 
 func newCluster(t *testing.T, names ...string) map[string]*node {
@@ -138,12 +138,12 @@ func TestLimitsCountInTheWholeCluster(t *testing.T) {
 	admit("b", "v", "x")
 	const overVHost = "access to vhost 'v' refused for user 'u': connection limit (2) is reached"
 	refuse("c", "v", "u", overVHost)
-	refuse("c", "v", "u", overVHost) // what was refused is not counted
+	refuse("c", "v", "u", overVHost) // refused connections are not counted
 	admit("c", "other", "u")
 	first()
 	admit("c", "v", "u")
 
-	limit(c, func(n *node) { n.user["u"] = 2; delete(n.vhost, "v") }) // u has two at c
+	limit(c, func(n *node) { n.user["u"] = 2; delete(n.vhost, "v") }) // u has two connections on c
 	refuse("a", "v", "u", "connection refused for user 'u': user connection limit (2) is reached")
 	limit(c, func(n *node) { n.user["u"] = 0 })
 	refuse("a", "v", "u", "connection refused for user 'u': user connection limit (0) is reached")

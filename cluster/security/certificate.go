@@ -45,8 +45,7 @@ func authority(key ed25519.PrivateKey) (*x509.Certificate, error) {
 	return cert, nil
 }
 
-// issue makes a fresh key and a certificate for it that names serverID, for both
-// ends of a connection.
+// issue generates a key and a certificate for serverID, valid for both client and server use.
 func (k *Keys) issue(serverID string) (*tls.Certificate, error) {
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -58,7 +57,7 @@ func (k *Keys) issue(serverID string) (*tls.Certificate, error) {
 	}
 	notBefore, notAfter := validity()
 	template := &x509.Certificate{
-		SerialNumber: serial.Add(serial, big.NewInt(2)), // 1 is the authority's
+		SerialNumber: serial.Add(serial, big.NewInt(2)), // the CA has serial number 1
 		Subject:      pkix.Name{CommonName: "Warren node"},
 		NotBefore:    notBefore,
 		NotAfter:     notAfter,

@@ -13,30 +13,29 @@ import (
 	"github.com/warrenmq/warren/broker/tlsfiles"
 )
 
-// Files names an operator's own certificate for this node, in PEM. The
-// certificate needs the node's name as a DNS name and both TLS usages (server and
-// client); the authority is the one that signed those of all nodes.
+// Files names the PEM files of an operator-provided node certificate. The certificate must have the node's name as a
+// DNS name, and both server and client usage. The CA must have signed the certificates of all nodes.
 type Files struct {
 	Cert, Key, CA string
-	Logger        *slog.Logger // nil: slog.Default()
+	Logger        *slog.Logger // default slog.Default()
 }
 
-// reloadInterval bounds how often a handshake looks whether the files changed.
+// reloadInterval is the minimum time between checks for changed files.
 const reloadInterval = 10 * time.Second
 
-// ownFiles holds certificates that somebody else renews. It looks at the files
-// when a handshake needs them, so a renewed certificate is used without a restart.
+// ownFiles holds certificates that are renewed externally. It checks the files during handshakes, so a renewed
+// certificate takes effect without a restart.
 type ownFiles struct {
 	files     Files
 	current   atomic.Pointer[credentials]
-	nextCheck atomic.Int64 // Unix nanoseconds; whoever moves it forward looks at the files
+	nextCheck atomic.Int64 // Unix nanoseconds; the goroutine that advances it checks the files
 }
 
-// credentials are a certificate and the authorities that a peer's has to come from.
+// credentials holds this node's certificate and the CAs that it trusts for peers.
 type credentials struct {
 	cert  *tls.Certificate
 	roots *x509.CertPool
-	stamp fileStamp // of the files that they were read from
+	stamp fileStamp // identifies the version of the source files
 }
 
 // fileStamp changes when one of the files does.
@@ -45,8 +44,8 @@ type fileStamp [3]struct {
 	bytes    int64
 }
 
-// WithFiles returns keys that use an operator's own certificates between nodes,
-// in place of those made from the secret. The gossip stays under the secret.
+// WithFiles returns keys that use operator-provided certificates between nodes, instead of those derived from the
+// secret. Gossip is still encrypted with the secret.
 func (k *Keys) WithFiles(files Files) (*Keys, error) {
 	if files.Cert == "" || files.Key == "" || files.CA == "" {
 		return nil, errors.New("--cluster-cert, --cluster-key and --cluster-ca must be set together")
@@ -64,8 +63,8 @@ func (k *Keys) WithFiles(files Files) (*Keys, error) {
 	return &Keys{gossip: k.gossip, caKey: k.caKey, ca: k.ca, own: own}, nil
 }
 
-// latest returns the newest pair that could be used. Files that cannot be read, or
-// do not fit together because a renewal is half done, leave the earlier one in use.
+// latest returns the newest valid credentials. The previous ones stay in use if the files are unreadable, or mismatched
+// because a renewal is in progress.
 func (o *ownFiles) latest() *credentials {
 	pair := o.current.Load()
 	now, next := time.Now(), o.nextCheck.Load()
@@ -86,8 +85,7 @@ func (o *ownFiles) latest() *credentials {
 	return renewed
 }
 
-// load reads the three files. The stamp is taken first: files that change while
-// they are read are looked at again.
+// load reads the three files. It takes the stamp first, so that files that change during the read are reloaded later.
 func (f Files) load() (*credentials, error) {
 	stamp, err := f.stamp()
 	if err != nil {
@@ -111,7 +109,7 @@ func (f Files) load() (*credentials, error) {
 	return &credentials{cert: &cert, roots: roots, stamp: stamp}, nil
 }
 
-// usable tells an operator at start what every peer would say later.
+// usable verifies the certificate as a peer would, so that problems are reported at startup.
 func usable(cert *tls.Certificate, roots *x509.CertPool) error {
 	intermediates := x509.NewCertPool()
 	for _, der := range cert.Certificate[1:] {

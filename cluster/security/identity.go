@@ -9,18 +9,18 @@ import (
 	"strings"
 )
 
-// ErrIdentity is wrapped when a peer's certificate is not that of the node it
-// claims to be or that was dialled.
+// ErrIdentity means that a peer's certificate does not match the node that it claims to be, or the node that was
+// dialed.
 var ErrIdentity = errors.New("peer identity mismatch")
 
-// A node's ServerID stands in its certificate as warren://node/<ServerID>.
+// A certificate holds its node's ServerID as the URI warren://node/<ServerID>.
 const (
 	identityScheme = "warren"
 	identityHost   = "node"
 )
 
-// SplitServerID parts a ServerID into the node's name, which may hold an @ as rabbit@host
-// does, and its incarnation, which holds none.
+// SplitServerID splits a ServerID into the node name and the incarnation. Only the name may contain an @, as in
+// rabbit@host.
 func SplitServerID(id string) (name, incarnation string, ok bool) {
 	at := strings.LastIndexByte(id, '@')
 	if at < 0 {
@@ -39,10 +39,8 @@ func identityURI(serverID string) *url.URL {
 	return &url.URL{Scheme: identityScheme, Host: identityHost, Path: "/" + serverID}
 }
 
-// PeerID returns the ServerID in the certificate of a connection's other side.
-// Certificates of an operator's own authority usually hold none, because the
-// incarnation is not known to whoever makes them: for these it is an error, and
-// CheckPeer is the question to ask.
+// PeerID returns the ServerID in the peer's certificate. Operator-provided certificates usually have none, because
+// their issuer does not know the incarnation. PeerID then returns an error; use CheckPeer instead.
 func PeerID(state tls.ConnectionState) (string, error) {
 	leaf, err := peerLeaf(state)
 	if err != nil {
@@ -54,9 +52,8 @@ func PeerID(state tls.ConnectionState) (string, error) {
 	return "", fmt.Errorf("%w: the certificate contains no Warren node ID", ErrIdentity)
 }
 
-// CheckPeer says whether the certificate of the other side entitles it to be
-// serverID: by the ServerID in it or, with an operator's own certificates, by a
-// DNS name in it that covers the node's name, or the host in one like rabbit@host.
+// CheckPeer verifies that the peer's certificate is valid for serverID. The certificate must contain that ServerID. An
+// operator-provided one may instead have a DNS name that matches the node name, or the host in a name like rabbit@host.
 func CheckPeer(state tls.ConnectionState, serverID string) error {
 	leaf, err := peerLeaf(state)
 	if err != nil {
@@ -83,8 +80,7 @@ func peerLeaf(state tls.ConnectionState) (*x509.Certificate, error) {
 	return state.PeerCertificates[0], nil
 }
 
-// certificateID finds the ServerID. The first Warren URI decides: issue writes
-// exactly one.
+// certificateID returns the ServerID in the first Warren URI. issue writes exactly one.
 func certificateID(leaf *x509.Certificate) (string, bool) {
 	for _, u := range leaf.URIs {
 		id := strings.TrimPrefix(u.Path, "/")

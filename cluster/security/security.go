@@ -19,9 +19,8 @@ import (
 	"strings"
 )
 
-// MinSecretBytes is the shortest secret that is taken. HKDF is fast by design and
-// one captured gossip packet is enough to test guesses against, so a secret has
-// to be random, not a word.
+// MinSecretBytes is the minimum length of a secret. A secret must be random rather than a word, because HKDF is fast
+// and one captured gossip packet is enough to test guesses.
 const MinSecretBytes = 16
 
 // gossipKeyBytes selects AES-256 in memberlist.
@@ -30,14 +29,13 @@ const gossipKeyBytes = 32
 // ErrSecret is wrapped by New when the secret cannot be used.
 var ErrSecret = errors.New("invalid cluster secret")
 
-// Keys is what is derived from a cluster's secret: equal secrets give equal keys
-// on every node, and no key tells anything about another. It is immutable and
-// safe for concurrent use.
+// Keys holds the keys derived from a cluster secret. Equal secrets give equal keys on every node, and no key reveals
+// anything about another. Keys is immutable and safe for concurrent use.
 type Keys struct {
 	gossip []byte
 	caKey  ed25519.PrivateKey
 	ca     *x509.Certificate
-	own    *ownFiles // nil: node certificates are signed by ca
+	own    *ownFiles // nil if node certificates are signed by ca
 }
 
 // New derives the keys from a secret. White space around it is ignored, so that a
@@ -73,8 +71,8 @@ func (k *Keys) GossipKey() []byte { return bytes.Clone(k.gossip) }
 // String keeps the keys out of logs.
 func (k *Keys) String() string { return "security.Keys(redacted)" }
 
-// derive separates the uses of the secret by their names; the version in the
-// label is raised when what a key is used for changes meaning.
+// derive derives a separate key for each named use. Increase the version in the label when the meaning of a key
+// changes.
 func derive(secret, use string, size int) ([]byte, error) {
 	key, err := hkdf.Key(sha256.New, []byte(secret), []byte("warren"), "warren v1 "+use, size)
 	if err != nil {

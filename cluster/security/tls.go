@@ -11,10 +11,9 @@ import (
 // cluster's authority: it was started with another secret, or with none.
 var ErrUntrusted = errors.New("peer does not share this cluster's secret")
 
-// NodeTLS returns the two sides of mutual TLS 1.3 for the node serverID. Both
-// verify that the other's certificate comes from the cluster's authority, so a
-// connection by the client side may end at any node of the cluster; Expect
-// narrows it to one. The certificate is made by this call.
+// NodeTLS returns the server and client configurations for mutual TLS 1.3, and issues the certificate for serverID.
+// Both sides verify that the peer's certificate comes from the cluster's CA. The client accepts any node of the
+// cluster, unless Expect restricts it to one.
 func (k *Keys) NodeTLS(serverID string) (server, client *tls.Config, err error) {
 	pair, err := k.pairs(serverID)
 	if err != nil {
@@ -25,28 +24,26 @@ func (k *Keys) NodeTLS(serverID string) (server, client *tls.Config, err error) 
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 			return pair().cert, nil
 		},
-		// The chain is verified below and not by crypto/tls, so that an operator
-		// reads the same plain sentence on both sides.
+		// VerifyConnection checks the chain instead of crypto/tls, so that both sides report the same clear error.
 		ClientAuth:             tls.RequireAnyClientCert,
 		VerifyConnection:       chainVerifier(pair, x509.ExtKeyUsageClientAuth),
-		SessionTicketsDisabled: true, // connections are few and long
+		SessionTicketsDisabled: true, // connections are few and long-lived
 	}
 	client = &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return pair().cert, nil
 		},
-		// Nodes are known by ServerID, not by host name: VerifyConnection takes
-		// the place of the host name check, and of the chain check that
-		// InsecureSkipVerify switches off with it.
+		// Nodes are identified by ServerID, not by host name. VerifyConnection replaces the host name and chain checks
+		// that InsecureSkipVerify disables.
 		InsecureSkipVerify: true,
 		VerifyConnection:   chainVerifier(pair, x509.ExtKeyUsageServerAuth),
 	}
 	return server, client, nil
 }
 
-// pairs says what a handshake uses: what was made once for serverID, or what the
-// operator's files hold now.
+// pairs returns the source of credentials for handshakes: a certificate issued once for serverID, or the current
+// content of the operator's files.
 func (k *Keys) pairs(serverID string) (func() *credentials, error) {
 	if k.own != nil {
 		return k.own.latest, nil

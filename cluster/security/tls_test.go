@@ -23,8 +23,7 @@ const (
 	beta  = "beta@fedcba9876543210"
 )
 
-// handshake lets client and server meet, and returns what each makes of it and
-// whom the server saw.
+// handshake runs a TLS handshake. It returns the server's connection state and the errors of both sides.
 func handshake(t testing.TB, server, client *tls.Config) (seen tls.ConnectionState, serverErr, clientErr error) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0") // not a net.Pipe: both sides may write alerts at once
@@ -50,7 +49,7 @@ func handshake(t testing.TB, server, client *tls.Config) (seen tls.ConnectionSta
 			_, serverErr = s.Write([]byte("x"))
 		}
 	}()
-	// In TLS 1.3 a client learns what the server thinks of it with the first read.
+	// In TLS 1.3, a client learns only on its first read whether the server accepted its certificate.
 	_, clientErr = c.Read(make([]byte, 1))
 	b.Close()
 	<-done
@@ -107,7 +106,7 @@ func TestAnotherSecretIsRefusedOnBothSides(t *testing.T) {
 		t.Errorf("client: %v, want ErrUntrusted", err)
 	}
 	blind := client.Clone()
-	blind.VerifyConnection = nil // a stranger that accepts any server
+	blind.VerifyConnection = nil // an untrusted client that accepts any server
 	if _, err, _ := handshake(t, server, blind); !errors.Is(err, ErrUntrusted) {
 		t.Errorf("server: %v, want ErrUntrusted", err)
 	}
@@ -136,7 +135,7 @@ func TestWrongClocksDoNotMatter(t *testing.T) {
 	})
 }
 
-// operator is an authority of the kind that cert-manager runs.
+// operator is an external CA, such as one that cert-manager runs.
 type operator struct {
 	key  *ecdsa.PrivateKey
 	cert *x509.Certificate
@@ -176,7 +175,7 @@ func (o *operator) sign(t testing.TB, template *x509.Certificate, public any) *x
 	return cert
 }
 
-// files writes a certificate for a node name and returns where.
+// files writes a certificate for a node name and returns the paths.
 func (o *operator) files(t testing.TB, name string, usages ...x509.ExtKeyUsage) Files {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Slow makes every sync take d.
+// Slow makes every sync take delay.
 func (d *FS) Slow(delay time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -33,35 +33,35 @@ func (d *FS) Release() {
 	}
 }
 
-// FailSync makes every sync return err, nil for none. What was written before stays unsynced.
+// FailSync makes every sync return err and leave the data unsynced. A nil err clears the fault.
 func (d *FS) FailSync(err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.syncErr = err
 }
 
-// FailWrites makes every write return err, nil for none.
+// FailWrites makes every write return err. A nil err clears the fault.
 func (d *FS) FailWrites(err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.writeErr = err
 }
 
-// FailOpens makes every call that opens a file or a folder return err, nil for none.
+// FailOpens makes every call that opens a file or a directory return err. A nil err clears the fault.
 func (d *FS) FailOpens(err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.openErr = err
 }
 
-// Limit bounds the sizes of all files together; more is ENOSPC. A negative number is no bound.
+// Limit caps the total size of all files. Growing beyond it fails with ENOSPC. A negative value removes the limit.
 func (d *FS) Limit(bytes int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.space = bytes
 }
 
-// Syncs returns how many syncs of files there were.
+// Syncs returns the number of file syncs so far.
 func (d *FS) Syncs() uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -81,7 +81,7 @@ func (d *FS) Peek(name string) ([]byte, error) {
 	return b, nil
 }
 
-// Poke changes bytes of a file, durably: what a bad disk does.
+// Poke durably overwrites bytes of a file, to simulate corruption.
 func (d *FS) Poke(name string, b []byte, off int64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -94,7 +94,7 @@ func (d *FS) Poke(name string, b []byte, off int64) error {
 	return nil
 }
 
-// Spoil makes the sector of a file in which off lies unreadable, for ever; nor can it be written.
+// Spoil makes the sector that contains off permanently unreadable and unwritable.
 func (d *FS) Spoil(name string, off int64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -133,7 +133,7 @@ func (d *FS) hang() error {
 	return nil
 }
 
-// wait takes the time of a sync.
+// wait simulates the duration of a sync.
 func (d *FS) wait() error {
 	if err := d.hang(); err != nil {
 		return err

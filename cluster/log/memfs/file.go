@@ -14,18 +14,18 @@ import (
 
 const (
 	pageBytes   = 4096
-	sectorBytes = 512 // what a disk writes wholly or not at all
+	sectorBytes = 512 // the unit of atomic writes
 )
 
 type page [pageBytes]byte
 
 // node is a file's content.
 type node struct {
-	pages  map[int64]*page // what is not there is zero
-	before map[int64]*page // of changed pages, what the disk has; nil for zeros
+	pages  map[int64]*page // missing pages read as zeros
+	before map[int64]*page // durable content of the dirty pages; nil means zeros
 	size   int64
-	synced int64   // size that the disk has
-	bad    []int64 // where sectors are that cannot be read
+	synced int64   // durable size
+	bad    []int64 // offsets of the unreadable sectors
 }
 
 var _ log.File = (*file)(nil)
@@ -36,7 +36,7 @@ type file struct {
 	closed bool // guarded by disk.mu
 }
 
-// touch returns a page to be changed.
+// touch marks a page dirty and returns it for writing.
 func (n *node) touch(i int64) *page {
 	old := n.pages[i]
 	if _, ok := n.before[i]; !ok {
@@ -76,7 +76,7 @@ func (n *node) read(b []byte, off int64) int {
 	return total
 }
 
-// spoiled tells whether a sector in [from, to) is bad.
+// spoiled reports whether a sector in [from, to) is unreadable.
 func (n *node) spoiled(from, to int64) bool {
 	return slices.ContainsFunc(n.bad, func(at int64) bool { return from < at+sectorBytes && at < to })
 }
@@ -99,7 +99,7 @@ func (n *node) sync() {
 	n.synced = n.size
 }
 
-// crash returns what is left: of each changed page all, nothing, or some sectors.
+// crash returns the content after a crash. Each dirty page keeps all, none or some of its new sectors.
 func (n *node) crash(rng *rand.Rand, share float64) *node {
 	c := &node{pages: maps.Clone(n.pages), before: map[int64]*page{}, size: n.synced, bad: slices.Clone(n.bad)}
 	if rng.Float64() < share {
@@ -117,11 +117,11 @@ func (n *node) crash(rng *rand.Rand, share float64) *node {
 }
 
 func survive(rng *rand.Rand, share float64, before, after *page) *page {
-	if rng.IntN(4) > 0 { // the page in one
+	if rng.IntN(4) > 0 { // usually the page is not torn
 		if rng.Float64() >= share || after == nil {
 			return before
 		}
-		c := *after // which may be written to further
+		c := *after // copy, because the original may still be written to
 		return &c
 	}
 	var torn, b, a page
@@ -258,7 +258,7 @@ func (f *file) Close() error {
 	return nil
 }
 
-// reserveLocked refuses to grow by n bytes when the disk has not so many.
+// reserveLocked fails if the disk has fewer than n bytes free.
 func (d *FS) reserveLocked(n int64) error {
 	if n <= 0 || d.space < 0 {
 		return nil

@@ -20,35 +20,35 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// ErrCrashed is what every call on a disk returns after Crash: the machine it belonged to is gone.
+// ErrCrashed is returned by every call on a disk after Crash.
 var ErrCrashed = errors.New("memfs: machine crashed")
 
 var _ log.FS = (*FS)(nil)
 
-// FS is a disk. Names of folders are not kept track of, beyond what is in them.
+// FS is an in-memory disk. Directories exist only implicitly, in the paths of their files.
 type FS struct {
 	mu      sync.Mutex
 	rng     *rand.Rand
-	names   map[string]*node // as a running process sees them
-	durable map[string]*node // as they are after a crash
-	pending []change         // of names, not yet synced, in order
+	names   map[string]*node // the files that a running process sees
+	durable map[string]*node // the files that survive a crash
+	pending []change         // unsynced directory changes, in order
 	locks   map[string]bool
 	crashed bool
 	faults
 }
 
-// faults are what the disk does wrong at the moment.
+// faults holds the currently injected faults.
 type faults struct {
 	delay    time.Duration
-	hung     chan struct{} // not nil: writes and syncs wait until it is closed
+	hung     chan struct{} // if set, writes and syncs block until it is closed
 	syncErr  error
 	writeErr error
 	openErr  error
-	space    int64 // bytes for all files; negative: no bound
+	space    int64 // capacity in bytes; negative means unlimited
 	syncs    uint64
 }
 
-// change is a name that was given or taken; node nil takes it.
+// change creates a directory entry, or removes it if node is nil.
 type change struct {
 	name string
 	node *node
@@ -65,9 +65,8 @@ func New(seed uint64) *FS {
 	}
 }
 
-// Crash ends the machine: all its calls fail from now on. It returns the disk as the next start
-// finds it. Changes of names survive in order up to a random one; of what was written and not
-// synced, a random share.
+// Crash simulates a power failure and returns the disk as the next start finds it. All later calls on d fail. A random
+// prefix of the unsynced directory changes survives, and a random share of the unsynced data.
 func (d *FS) Crash() *FS {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -79,8 +78,7 @@ func (d *FS) Crash() *FS {
 	return d.forkLocked()
 }
 
-// Fork returns the disk as Crash does, and this one goes on: for the rest of a process that
-// nobody hears any more.
+// Fork is like Crash, but d keeps working, so that an isolated process can run to its end.
 func (d *FS) Fork() *FS {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -101,7 +99,7 @@ func (d *FS) forkLocked() *FS {
 	return next
 }
 
-// Clone returns a second disk with all that this one's processes see, as if it were synced.
+// Clone returns a copy of the disk in which all data is synced.
 func (d *FS) Clone() *FS {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -121,7 +119,7 @@ func apply(names map[string]*node, c change) {
 	names[c.name] = c.node
 }
 
-// changeLocked changes what processes see at once and what survives later.
+// changeLocked makes a directory change visible now and durable later.
 func (d *FS) changeLocked(name string, n *node) {
 	apply(d.names, change{name, n})
 	d.pending = append(d.pending, change{name, n})
@@ -134,7 +132,7 @@ func (d *FS) check() error {
 	return nil
 }
 
-// MkdirAll implements log.FS. Every folder is there.
+// MkdirAll implements log.FS. Every directory exists implicitly.
 func (d *FS) MkdirAll(string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -193,7 +191,7 @@ func (d *FS) Rename(from, to string) error {
 	if err := d.check(); err != nil {
 		return err
 	}
-	d.changeLocked(to, n) // never both or neither: the new name first
+	d.changeLocked(to, n) // the new name first, so that a crash cannot lose both
 	d.changeLocked(from, nil)
 	return nil
 }

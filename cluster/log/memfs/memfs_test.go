@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// ones is a file of n bytes 1.
+// ones returns n bytes with the value 1.
 func ones(n int) [][]byte { return [][]byte{bytes.Repeat([]byte{1}, n)} }
 
 func must(t *testing.T, errs ...error) {

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A snapshot that does not fit on the disk leaves nothing there.
+// A snapshot that does not fit on the disk leaves no files behind.
 func TestSnapshotOnAFullDiskLeavesNothing(t *testing.T) {
 	for name, end := range map[string]func(raft.SnapshotSink) error{
 		"cancelled": raft.SnapshotSink.Cancel,
@@ -43,7 +43,7 @@ func TestSnapshotOnAFullDiskLeavesNothing(t *testing.T) {
 	}
 }
 
-// fill makes the snapshot that is being written below dir find its disk full.
+// fill makes writes to the unfinished snapshot under dir fail as on a full disk.
 func fill(t *testing.T, dir string) {
 	t.Helper()
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)

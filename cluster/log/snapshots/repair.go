@@ -132,7 +132,7 @@ func stateChecksum(dir string) (sum uint64, size int64, err error) {
 	if err != nil {
 		return 0, 0, err
 	}
-	defer state.Close() // only read from
+	defer state.Close() // read-only use
 	hash := crc64.New(crc64.MakeTable(crc64.ECMA))
 	size, err = io.Copy(hash, state)
 	return hash.Sum64(), size, err

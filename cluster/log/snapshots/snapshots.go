@@ -24,7 +24,7 @@ import (
 
 const (
 	kept       = 2
-	unfinished = ".tmp" // behind the ID, as the names below hashicorp/raft's
+	unfinished = ".tmp" // suffix of the ID; this name and those below are defined by hashicorp/raft
 	metaName   = "meta.json"
 	stateName  = "state.bin"
 )
@@ -36,7 +36,7 @@ type Store struct {
 	repairer *repairer // nil until EnableRepair
 }
 
-// Open opens the snapshots below dir, without those that were never finished.
+// Open opens the snapshot store under dir and removes unfinished snapshots.
 func Open(dir string) (*Store, error) {
 	s := &Store{dir: filepath.Join(dir, "snapshots")}
 	err := os.MkdirAll(dir, 0o750)
@@ -52,8 +52,7 @@ func Open(dir string) (*Store, error) {
 	return s, nil
 }
 
-// List returns the snapshots, the newest first. One that is corrupt is left out while there is another;
-// log.ErrCorrupt says that there is none.
+// List returns the snapshots, newest first. It omits corrupt ones, and returns log.ErrCorrupt if all are corrupt.
 func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	folders, err := os.ReadDir(s.dir)
 	if err != nil {
@@ -68,7 +67,7 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 			continue
 		}
 		switch meta, err := s.meta(f.Name()); {
-		case errors.Is(err, fs.ErrNotExist): // it is being removed, for there are newer ones
+		case errors.Is(err, fs.ErrNotExist): // it is being removed, because newer ones exist
 		case errors.Is(err, log.ErrCorrupt):
 			corrupt = err
 		case err != nil:
@@ -86,7 +85,7 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	return list[:min(kept, len(list))], nil
 }
 
-// meta reads what a snapshot says of itself.
+// meta reads a snapshot's metadata.
 func (s *Store) meta(id string) (*raft.SnapshotMeta, error) {
 	meta := &raft.SnapshotMeta{}
 	b, err := s.readMeta(id)
@@ -136,8 +135,8 @@ func (s *Store) Create(v raft.SnapshotVersion, index, term uint64, c raft.Config
 	return &sink{SnapshotSink: made, store: s}, nil
 }
 
-// remove removes unfinished snapshots whose IDs match: on a full disk they would keep it full. Their
-// files are emptied first: one that was not closed would keep its space.
+// remove deletes the unfinished snapshots that match the pattern ids, so that they do not keep a full disk full. It
+// truncates their files first, because a file that is still open would keep its space.
 func (s *Store) remove(ids string) error {
 	names, err := fs.Glob(os.DirFS(s.dir), ids+unfinished) // the directory's path is not part of the pattern
 	for _, name := range names {
@@ -155,7 +154,7 @@ type sink struct {
 	store *Store
 }
 
-// Close finishes the snapshot, or leaves nothing of it.
+// Close finishes the snapshot, or removes it on failure.
 func (k *sink) Close() error {
 	err := k.SnapshotSink.Close()
 	if err != nil {
@@ -164,7 +163,7 @@ func (k *sink) Close() error {
 	return err
 }
 
-// Cancel leaves nothing of the snapshot.
+// Cancel removes the unfinished snapshot.
 func (k *sink) Cancel() error {
 	err := k.SnapshotSink.Cancel()
 	if err != nil {

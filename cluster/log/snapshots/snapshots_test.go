@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// take writes a snapshot up to index and returns its folder.
+// take writes a snapshot up to index and returns its directory.
 func take(t *testing.T, s *Store, index uint64) string {
 	t.Helper()
 	_, transport := raft.NewInmemTransport("a")
@@ -30,7 +30,7 @@ func take(t *testing.T, s *Store, index uint64) string {
 	return filepath.Join(s.dir, k.ID())
 }
 
-// replace puts a link in the place of a file: to itself, it cannot be opened, though nothing is damaged.
+// replace replaces a file with a symbolic link. A link to itself makes Open fail without any corruption.
 func replace(t *testing.T, name, target string) {
 	t.Helper()
 	if err := errors.Join(os.Remove(name), os.Symlink(target, name)); err != nil {
@@ -50,7 +50,7 @@ func TestList(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		do     func(t *testing.T, older, newest string)
-		newest uint64 // 0: there is none
+		newest uint64 // 0 if there is no snapshot
 		err    error
 	}{
 		{"the newest comes first", func(*testing.T, string, string) {}, 20, nil},

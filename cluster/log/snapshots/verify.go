@@ -65,7 +65,7 @@ func each(dir string, visit func(index uint64, wrong error)) error {
 	return nil
 }
 
-// verify compares a snapshot with the checksum that hashicorp/raft notes beside it.
+// verify checks a snapshot against the checksum that hashicorp/raft stores in its metadata.
 func verify(dir string) error {
 	b, err := os.ReadFile(filepath.Join(dir, metaName))
 	if err != nil {

@@ -22,8 +22,8 @@ import (
 
 const (
 	version     = 1
-	roomBytes   = 1 << 20               // reserved on the disk: votes and terms are little
-	lockTimeout = 10 * time.Millisecond // one attempt
+	roomBytes   = 1 << 20               // reserved disk space; votes and terms are small
+	lockTimeout = 10 * time.Millisecond // short enough for a single attempt
 )
 
 var (
@@ -33,15 +33,15 @@ var (
 	sumKey       = []byte("sum")
 )
 
-// Verify reads the file and changes nothing. It returns of how many groups something is in it;
-// log.ErrCorrupt says that it is corrupt, log.ErrLocked that a process has it open.
+// Verify checks the file without changing it, and returns the number of groups in it. It returns log.ErrCorrupt if the
+// file is corrupt, and log.ErrLocked if a process has it open.
 func Verify(path string) (groups int, err error) {
 	v, _, err := readFile(path)
 	return len(v), err
 }
 
-// readFile returns all that is in the file, checked; nothing when there is no file. A panic over a
-// corrupt file, of bbolt or of the memory map, is an error.
+// readFile returns the verified content of the file. A missing file is empty. If corruption causes a panic in bbolt or
+// a fault in its memory map, readFile returns an error.
 func readFile(path string) (v values, s sum, err error) {
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return values{}, sum{}, nil
@@ -77,23 +77,22 @@ func readFile(path string) (v values, s sum, err error) {
 	return v, s, errors.Join(err, db.Close())
 }
 
-// bbolt's two meta pages hold the roots of the last two transactions, in turn, and it takes the
-// older one where the newer is corrupt: a vote would be forgotten. A meta lies within a sector, so
-// that no crash tears it.
+// bbolt's two meta pages alternately hold the roots of the last two transactions. If the newer is corrupt, bbolt
+// silently uses the older, which would lose a vote. A meta record fits in one sector, so a crash cannot tear it.
 const (
-	metaOffset   = 16 // behind the page's head
-	metaBytes    = 64 // the last 8 are an FNV-1a of the others
+	metaOffset   = 16 // after the page header
+	metaBytes    = 64 // the last 8 bytes are the FNV-1a hash of the rest
 	pageSizeFrom = 8
 )
 
-// CheckMetas finds damage to them; nil, too, when there is no file yet.
+// CheckMetas verifies both meta pages of a bbolt file.
 func CheckMetas(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	page := make([]byte, 4096) // or more: as the first meta says
+	page := make([]byte, 4096) // the minimum; the first meta page gives the actual page size
 	for at, size := int64(0), int64(0); at <= size; at += size {
 		n, err := f.ReadAt(page, at)
 		if errors.Is(err, syscall.EIO) { // a sector that the disk cannot read
@@ -133,7 +132,7 @@ func checkVersion(tx *bbolt.Tx) error {
 	return nil
 }
 
-// writeFile makes a file of these values in the place of the one that is there.
+// writeFile replaces the file with a new one that holds v.
 func writeFile(path string, v values, s sum) (*bbolt.DB, error) {
 	unfinished := path + ".new"
 	if err := os.Remove(unfinished); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -147,7 +146,7 @@ func writeFile(path string, v values, s sum) (*bbolt.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	log.Reserve(unfinished, roomBytes) // without it, a write that finds no room ends the process
+	log.Reserve(unfinished, roomBytes) // best effort; without it, a write to a full disk stops the process
 	err = db.Update(func(tx *bbolt.Tx) error { return fill(tx, v, s) })
 	if err == nil {
 		err = os.Rename(unfinished, path)
@@ -180,7 +179,7 @@ func fill(tx *bbolt.Tx, v values, s sum) error {
 	return errors.Join(format.Put(versionKey, []byte{version}), format.Put(sumKey, s.bytes()))
 }
 
-// readAll returns everything in the file, checked.
+// readAll reads and verifies all values.
 func readAll(tx *bbolt.Tx) (values, sum, error) {
 	v := values{}
 	var total sum

@@ -37,12 +37,12 @@ func (g group) Get(key []byte) ([]byte, error) {
 	return bytes.Clone(value), nil
 }
 
-// SetUint64 is Set with a number.
+// SetUint64 is Set for an integer value.
 func (g group) SetUint64(key []byte, value uint64) error {
 	return g.Set(key, binary.BigEndian.AppendUint64(nil, value))
 }
 
-// GetUint64 is Get of a number.
+// GetUint64 is Get for an integer value.
 func (g group) GetUint64(key []byte) (uint64, error) {
 	value, err := g.Get(key)
 	if err != nil {

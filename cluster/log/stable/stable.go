@@ -31,7 +31,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/stall"
 )
 
-// ErrNotFound is what Raft expects for a key that was never set: it compares the text.
+// ErrNotFound is returned for a key that was never set. Raft compares the error's text.
 var ErrNotFound = errors.New("not found")
 
 // Store holds the values of all groups.
@@ -46,13 +46,13 @@ type Store struct {
 	values  values
 	sum     sum
 	queue   []*change
-	writing bool // a goroutine takes from the queue
+	writing bool // a goroutine is draining the queue
 	err     error
 	ended   chan struct{} // closed when err is set
 	idle    sync.WaitGroup
 }
 
-// values of keys of groups.
+// values maps a group and a key to a value.
 type values map[uint64]map[string][]byte
 
 // change sets a key of a group, or drops the group when the key is nil.
@@ -62,9 +62,9 @@ type change struct {
 	done       chan error
 }
 
-// Open opens the file or makes it. It returns log.ErrLocked when another process has it open,
-// log.ErrNewer when a newer version has written it, and log.ErrCorrupt when it is corrupt. When
-// the disk takes longer than timeout for a write, all fails with log.ErrStalled; 0: 60 s.
+// Open opens or creates the file. It returns log.ErrLocked if another process has it open, log.ErrNewer if a newer
+// version has written it, and log.ErrCorrupt if it is corrupt. If a write takes longer than timeout (default 60 s), all
+// calls fail with log.ErrStalled.
 func Open(path string, timeout time.Duration) (_ *Store, err error) {
 	lock, err := log.OSFS().Lock(path + ".lock")
 	if err != nil {
@@ -80,7 +80,7 @@ func Open(path string, timeout time.Duration) (_ *Store, err error) {
 	return s, nil
 }
 
-// Close ends all calls and closes the file. After a stall it leaves the file to the process's end.
+// Close fails all pending calls and closes the file. After a stall, the file stays open until the process exits.
 func (s *Store) Close() error {
 	s.end(log.ErrStopped)
 	if errors.Is(s.err, log.ErrStalled) {
@@ -100,7 +100,7 @@ func (s *Store) Groups() []uint64 {
 	return slices.Sorted(maps.Keys(s.values))
 }
 
-// DropGroup forgets all values of a group, durably.
+// DropGroup durably deletes all values of a group.
 func (s *Store) DropGroup(id uint64) error { return s.change(&change{group: id}) }
 
 // change queues changes for one transaction and waits until they are on disk.
@@ -128,7 +128,7 @@ func (s *Store) change(changes ...*change) error {
 	}
 }
 
-// end lets all callers go with err; the first call counts.
+// end fails all waiting and future calls with err. Only the first call has an effect.
 func (s *Store) end(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -131,7 +131,7 @@ func TestNewerFormatIsRefused(t *testing.T) {
 	}
 }
 
-// A flipped bit or a cut file is found, or lies where it changes nothing.
+// A flipped bit or a truncated file is either detected or harmless.
 func TestDamageIsFound(t *testing.T) {
 	folder := t.TempDir()
 	path := filepath.Join(folder, "stable.db")
@@ -156,7 +156,7 @@ func TestDamageIsFound(t *testing.T) {
 		switch i % 10 {
 		case 0:
 			b = b[:at]
-		case 1, 2: // a meta page: the older one must not be taken
+		case 1, 2: // a meta page: bbolt must not fall back to the older one
 			at = rng.IntN(2)*os.Getpagesize() + rng.IntN(100)
 			fallthrough
 		default:
@@ -191,7 +191,7 @@ func TestHangingWriteEndsTheStore(t *testing.T) {
 		s := open(t, path)
 		result := make(chan error, 1)
 		go func() { result <- s.Run(t.Context()) }()
-		s.pulse.Begin() // as a write that does not return
+		s.pulse.Begin() // simulate a hung write
 		began := time.Now()
 		if err := <-result; !errors.Is(err, log.ErrStalled) {
 			t.Fatalf("run: %v", err)

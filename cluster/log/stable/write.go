@@ -18,8 +18,8 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Run watches the disk until ctx ends. It returns an error when a write fails or takes longer than
-// the timeout: the process must stop then. Nothing else depends on it.
+// Run monitors the disk until ctx is canceled. It returns an error if a write fails or times out, and the process must
+// then stop. The store also works without Run.
 func (s *Store) Run(ctx context.Context) error {
 	watch := watchdog.On(&s.pulse)
 	tick := time.NewTicker(watchdog.Interval(s.stall))
@@ -41,7 +41,7 @@ func (s *Store) Run(ctx context.Context) error {
 	}
 }
 
-// write commits what is in line until there is nothing more.
+// write commits queued changes until the queue is empty.
 func (s *Store) write() {
 	for {
 		s.mu.Lock()
@@ -56,7 +56,7 @@ func (s *Store) write() {
 		s.mu.Unlock()
 		err := s.pulse.Each(func() error { return s.commit(changes, after) })
 		if err != nil {
-			s.end(fmt.Errorf("write Raft stable store: %w", err)) // and nothing is tried again
+			s.end(fmt.Errorf("write Raft stable store: %w", err)) // writes are never retried
 			return
 		}
 		s.mu.Lock()
@@ -117,14 +117,14 @@ func recordCRC(key, value []byte) uint32 {
 	return crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, value)
 }
 
-// sum tells that a value was lost.
+// sum is a count and checksum over all values. It detects a lost value.
 type sum struct{ count, crc uint32 }
 
 func (s sum) bytes() []byte {
 	return binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(nil, s.count), s.crc)
 }
 
-// after returns the sum that changes lead to.
+// after returns the sum after the changes are applied.
 func (s sum) after(v values, changes []*change) sum {
 	touched := values{}
 	for _, c := range changes {
@@ -142,7 +142,7 @@ func (s sum) after(v values, changes []*change) sum {
 	return s
 }
 
-// toggle adds values, one each, or takes them away.
+// toggle adds the values to the sum or removes them. one is added to the count for each: 1, or -1 as a uint32.
 func (s *sum) toggle(group uint64, keys map[string][]byte, one uint32) {
 	for k, value := range keys {
 		s.crc ^= recordCRC(recordKey(group, []byte(k)), value)

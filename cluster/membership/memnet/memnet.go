@@ -15,13 +15,13 @@ import (
 	"time"
 )
 
-// Network joins transports. It is safe for concurrent use.
+// Network connects transports. It is safe for concurrent use.
 type Network struct {
 	mu         sync.Mutex
 	rng        *rand.Rand
 	transports map[netip.AddrPort]*Transport
-	crashed    map[netip.AddrPort]bool // nothing answers there, not even a refusal
-	sides      map[netip.Addr]int      // who is on which side of a partition
+	crashed    map[netip.AddrPort]bool // addresses that do not respond, not even with a refusal
+	sides      map[netip.Addr]int      // each host's side of the partition
 	cut        map[[2]netip.Addr]bool  // from, to
 	delay      time.Duration
 	jitter     time.Duration
@@ -56,8 +56,8 @@ func (n *Network) Listen(addr string) (*Transport, error) {
 	return t, nil
 }
 
-// SetDelay makes every packet and every piece of a stream take between base and
-// base+jitter. Packets may overtake each other then, pieces of a stream do not.
+// SetDelay delays every packet and stream chunk by between base and base+jitter. Packets may be reordered, but stream
+// chunks are not.
 func (n *Network) SetDelay(base, jitter time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -71,8 +71,7 @@ func (n *Network) SetLoss(share float64) {
 	n.loss = share
 }
 
-// Partition keeps hosts of different groups apart, in place of an earlier
-// partition. A host in no group reaches all.
+// Partition separates the groups of hosts, and replaces any earlier partition. A host in no group reaches all hosts.
 func (n *Network) Partition(groups ...[]string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -84,15 +83,15 @@ func (n *Network) Partition(groups ...[]string) {
 	}
 }
 
-// Cut drops what goes from one host to another; the way back stays open.
+// Cut drops traffic from one host to another, in that direction only.
 func (n *Network) Cut(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.cut[[2]netip.Addr{netip.MustParseAddr(from), netip.MustParseAddr(to)}] = true
 }
 
-// Heal ends all partitions and cuts. Streams that were open across one stay dead,
-// as if their retransmissions had been given up.
+// Heal removes all partitions and cuts. Streams that were open across one stay dead, as if retransmission had timed
+// out.
 func (n *Network) Heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -113,7 +112,7 @@ func (n *Network) passesLocked(from, to netip.Addr) bool {
 	return !n.cut[[2]netip.Addr{from, to}] && (!inA || !inB || a == b)
 }
 
-// transit draws how long something takes.
+// transit returns a random network delay.
 func (n *Network) transit() time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -127,7 +126,7 @@ func (n *Network) transitLocked() time.Duration {
 	return n.delay + time.Duration(n.rng.Int64N(int64(n.jitter)))
 }
 
-// packet decides about one packet: who gets it, after which time; nil when nobody.
+// packet returns the recipient and delay of a packet. The recipient is nil if the packet is lost.
 func (n *Network) packet(from *Transport, to netip.AddrPort) (*Transport, time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -138,8 +137,8 @@ func (n *Network) packet(from *Transport, to netip.AddrPort) (*Transport, time.D
 	return n.transports[to], n.transitLocked()
 }
 
-// listener returns who listens at an address, nil for nobody. answers is false when
-// not even a refusal comes back: behind a partition, or after a crash.
+// listener returns the transport at an address, or nil. answers is false if not even a refusal would come back, because
+// of a partition or a crash.
 func (n *Network) listener(from *Transport, to netip.AddrPort) (t *Transport, answers bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -150,7 +149,7 @@ func (n *Network) listener(from *Transport, to netip.AddrPort) (t *Transport, an
 	return n.transports[to], true
 }
 
-// remove takes t off the network; what is on its way to it is lost.
+// remove takes t off the network. Traffic in flight to it is lost.
 func (n *Network) remove(t *Transport, crashed bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

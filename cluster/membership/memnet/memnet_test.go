@@ -18,7 +18,7 @@ func listen(t testing.TB, n *Network, at string) *Transport {
 	return tr
 }
 
-// arrives sends one packet and says whether, and after which time, it came.
+// arrives sends one packet, and returns its delay and whether it arrived.
 func arrives(t testing.TB, from, to *Transport) (time.Duration, bool) {
 	t.Helper()
 	start := time.Now()
@@ -114,7 +114,7 @@ func echo(conn net.Conn, text string) (string, error) {
 
 func TestStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(2 * giveUp) }) // the clock of a bubble stops with its test
+		t.Cleanup(func() { time.Sleep(2 * giveUp) }) // virtual time ends with the test
 		n := New(1)
 		n.SetDelay(time.Second, 0)
 		a, b := listen(t, n, "10.0.0.1:1"), listen(t, n, "10.0.0.2:1")

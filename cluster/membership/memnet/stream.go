@@ -6,11 +6,10 @@ import (
 	"time"
 )
 
-// giveUp is how long the far end of a stream hears nothing of a close that was
-// lost, before its own side resets it.
+// giveUp is the delay after which the far end resets a stream whose close was lost.
 const giveUp = 30 * time.Second
 
-// streamConn is one end of a stream: a pipe to a relay that plays the network.
+// streamConn is one end of a stream: a pipe to a relay that simulates the network.
 type streamConn struct {
 	net.Conn
 	local, remote netip.AddrPort
@@ -30,8 +29,8 @@ func newStream(from, to *Transport) (near, far *streamConn) {
 		&streamConn{Conn: farEnd, local: to.at, remote: from.at}
 }
 
-// relay carries one direction. What meets a partition or a dead transport is lost,
-// and with it all that follows: a gap in a stream is never bridged.
+// relay forwards one direction. Once data is lost to a partition or a dead transport, all later data is dropped too, so
+// a stream never has a gap.
 func relay(from, to *Transport, source, target net.Conn) {
 	buf := make([]byte, 16<<10)
 	stalled := false

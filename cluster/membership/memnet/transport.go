@@ -44,13 +44,11 @@ func newTransport(n *Network, at netip.AddrPort) *Transport {
 // Addr returns the address that the transport listens on.
 func (t *Transport) Addr() string { return t.at.String() }
 
-// Crash takes the transport off the network without a word, as a machine that
-// lost its power: its streams stall, dials of it hang, and its address is free for
-// another.
+// Crash silently takes the transport off the network, like a power failure. Its streams stall, dials to it hang, and
+// its address can be reused.
 func (t *Transport) Crash() { t.stop(true) }
 
-// Shutdown implements memberlist.Transport: the end of a process, whose address
-// refuses dials from then on.
+// Shutdown implements memberlist.Transport. As after a process exit, dials to the address are refused.
 func (t *Transport) Shutdown() error {
 	t.stop(false)
 	return nil
@@ -74,7 +72,7 @@ func (t *Transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 // StreamCh implements memberlist.Transport.
 func (t *Transport) StreamCh() <-chan net.Conn { return t.streams }
 
-// WriteTo implements memberlist.Transport. As with UDP, what is lost is no error.
+// WriteTo implements memberlist.Transport. As with UDP, a lost packet is not an error.
 func (t *Transport) WriteTo(b []byte, to string) (time.Time, error) {
 	now := time.Now()
 	dest, err := netip.ParseAddrPort(to)
@@ -106,8 +104,8 @@ func (t *Transport) receive(payload []byte, from netip.AddrPort) {
 	}
 }
 
-// DialTimeout implements memberlist.Transport. An address where nobody listens
-// refuses at once; one behind a partition lets the caller wait for the timeout.
+// DialTimeout implements memberlist.Transport. A dial is refused immediately if there is no listener, and times out
+// across a partition.
 func (t *Transport) DialTimeout(to string, timeout time.Duration) (net.Conn, error) {
 	dest, err := netip.ParseAddrPort(to)
 	if err != nil {
@@ -139,7 +137,7 @@ func (t *Transport) DialTimeout(to string, timeout time.Duration) (net.Conn, err
 	}
 }
 
-// dialError has the shape of a real one, which memberlist looks at.
+// dialError builds an error of the same type as a real dial, because memberlist inspects it.
 func dialError(to netip.AddrPort, err error) error {
 	return &net.OpError{Op: "dial", Net: "tcp", Addr: addr{to}, Err: err}
 }

@@ -9,8 +9,7 @@ import (
 	"time"
 )
 
-// bufferBytes is what one direction holds before its writer waits, as a socket
-// buffer does.
+// bufferBytes is the capacity of one direction. As with a socket buffer, the writer blocks when it is full.
 const bufferBytes = 256 << 10
 
 // Conn is one end of a connection.
@@ -30,11 +29,11 @@ type flow struct {
 	from, to string
 	segments []segment
 	bytes    int
-	gone     bool // the reader has closed: what is written goes nowhere
+	gone     bool // the reader has closed, so writes are discarded
 }
 
-// alarm wakes the waiters later; under the lock, so that none that is about to
-// wait misses it.
+// alarm wakes the waiters after d. It takes the lock, so that a goroutine that is about to wait does not miss the
+// wakeup.
 func (f *flow) alarm(d time.Duration) *time.Timer {
 	return time.AfterFunc(d, func() {
 		f.cond.L.Lock()
@@ -43,7 +42,7 @@ func (f *flow) alarm(d time.Duration) *time.Timer {
 	})
 }
 
-// segment is what one Write sent; a nil data with an error ends the flow.
+// segment is the data of one Write. A segment with an error and no data ends the flow.
 type segment struct {
 	data []byte
 	due  time.Time
@@ -64,7 +63,7 @@ func (n *Network) pair(near, far Addr) (*Conn, *Conn) {
 	return a, b
 }
 
-// Read waits for bytes that have arrived.
+// Read blocks until data has arrived.
 func (c *Conn) Read(b []byte) (int, error) {
 	n := c.network
 	n.mu.Lock()
@@ -108,7 +107,7 @@ func (c *Conn) take(s *segment, b []byte) int {
 	return k
 }
 
-// Write waits for room in the buffer, not for arrival.
+// Write blocks until the data is buffered, not until it arrives.
 func (c *Conn) Write(b []byte) (int, error) {
 	n := c.network
 	n.mu.Lock()
@@ -140,8 +139,7 @@ func (c *Conn) Write(b []byte) (int, error) {
 	return written, nil
 }
 
-// told says whether the end of the other side has arrived here: writes fail from
-// the instant on at which reads do, not before.
+// told reports whether the peer's close has arrived. Writes start to fail at the same instant as reads, not earlier.
 func (c *Conn) told() bool {
 	for i := range c.in.segments { // an earlier segment is due later if the latency has fallen
 		s := &c.in.segments[i]
@@ -162,8 +160,8 @@ func (c *Conn) push(s segment) {
 	c.out.cond.Broadcast()
 }
 
-// Close ends both directions; the other side reads what was sent, then EOF, and
-// its writes fail once it could have heard of the end.
+// Close closes both directions. The peer reads the remaining data and then EOF. Its writes fail once the close has
+// reached it.
 func (c *Conn) Close() error {
 	n := c.network
 	n.mu.Lock()
@@ -175,7 +173,7 @@ func (c *Conn) Close() error {
 	return nil
 }
 
-// abort ends the connection as a reset; n.mu is held.
+// abort resets the connection. The caller holds n.mu.
 func (c *Conn) abort(err error) {
 	if c.closed {
 		return
@@ -229,7 +227,7 @@ func (c *Conn) fail(op string, err error) error {
 	return &net.OpError{Op: op, Net: "mem", Source: c.local, Addr: c.remote, Err: err}
 }
 
-// deadline wakes the waiters of a flow when its time has come.
+// deadline wakes the waiters of a flow when it expires.
 type deadline struct {
 	flow  *flow
 	at    time.Time

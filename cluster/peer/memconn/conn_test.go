@@ -140,15 +140,14 @@ func TestWriterWaitsForAFullBuffer(t *testing.T) {
 	})
 }
 
-// A writer that failed while its reader heard nothing would be no TCP: gRPC picks
-// such a connection again and again without a pause.
+// As with TCP, writes must not fail while reads still block. gRPC would pick such a connection in a busy loop.
 func TestWritesFailNoSoonerThanReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New()
 		n.Latency("b", "a", 30*time.Millisecond)
 		near, far := connect(t, n)
 		far.Close()
-		n.Cut("b", "a") // the end is on its way
+		n.Cut("b", "a") // the close is still in flight
 		time.AfterFunc(5*time.Second, func() { n.Heal("b", "a") })
 		for range 3 {
 			if k, err := near.Write(make([]byte, bufferBytes)); k != bufferBytes || err != nil {

@@ -1,15 +1,11 @@
-// Package memconn is a network in memory for tests: listeners, dialers and
-// stream connections between named hosts, with latency, partitions, refused
-// connections, and killed, paused and vanished hosts.
+// Package memconn is an in-memory network for tests. It provides listeners, dialers and stream connections between
+// named hosts. It simulates latency, partitions, refused connections, and killed, paused and vanished hosts.
 //
-// It behaves as TCP does where tests depend on it: bytes written into a cut
-// path are held back and arrive when the path heals, a killed host resets its
-// connections and refuses new ones, a vanished one does neither. It knows no
-// protocol and no real clock: all waiting is on package time and on
-// synchronisation that testing/synctest sees through, so that whole nodes run
-// on it in virtual time.
+// It behaves like TCP where tests depend on that. Bytes written to a cut path are held and arrive when the path heals.
+// A killed host resets its connections and refuses new ones. A vanished host does neither.
 //
-// Addresses are "host:port"; hosts exist as soon as they are named.
+// It is independent of any protocol, and blocks only in ways that testing/synctest supports, so whole nodes can run on
+// it in virtual time. Addresses are "host:port", and a host exists as soon as it is named.
 package memconn
 
 import (
@@ -57,7 +53,7 @@ func New() *Network {
 	}
 }
 
-// Host is the part before the colon.
+// hostOf returns the part of addr before the colon.
 func hostOf(addr string) string {
 	host, _, _ := strings.Cut(addr, ":")
 	return host
@@ -78,7 +74,7 @@ func (n *Network) open(from, to string) bool {
 	return !n.path(from, to).cut && !n.gone[from] && !n.gone[to]
 }
 
-// wakeAll lets every waiter look again.
+// wakeAll makes every waiter recheck its condition.
 func (n *Network) wakeAll() {
 	for c := range n.conns {
 		c.in.cond.Broadcast()
@@ -92,14 +88,14 @@ func (n *Network) wakeAll() {
 	}
 }
 
-// Cut holds back everything that from sends to another host: one direction only.
+// Cut holds back all traffic from one host to another, in that direction only.
 func (n *Network) Cut(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.path(from, to).cut = true
 }
 
-// Heal undoes Cut; what was held back arrives.
+// Heal undoes Cut and delivers the held traffic.
 func (n *Network) Heal(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -128,16 +124,15 @@ func (n *Network) HealAll() {
 	n.wakeAll()
 }
 
-// Latency delays what from sends to another host from now on: one direction only.
+// Latency delays future traffic from one host to another, in that direction only.
 func (n *Network) Latency(from, to string, d time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.path(from, to).latency = d
 }
 
-// Kill ends a host's process: its connections are reset and dialling it is
-// refused until it listens again. The other sides do not hear of it where the
-// path is cut.
+// Kill simulates the exit of a host's process. Its connections are reset, and dials are refused until it listens again.
+// The resets do not cross a cut path.
 func (n *Network) Kill(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -155,16 +150,15 @@ func (n *Network) Kill(host string) {
 	n.wakeAll()
 }
 
-// Vanish takes a host off the network without a word, as a power cut or a
-// pulled cable does: nothing is reset, nothing refused, nothing answered.
+// Vanish silently disconnects a host, like a power failure or a pulled cable. It sends no resets, refusals or
+// responses.
 func (n *Network) Vanish(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.gone[host] = true
 }
 
-// Return undoes Vanish. A host whose process ended meanwhile should be killed
-// before, so that its old connections are reset as a booted machine would.
+// Return undoes Vanish. To simulate a reboot, call Kill first, so that the host's old connections are reset.
 func (n *Network) Return(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -223,8 +217,8 @@ func (n *Network) dial(ctx context.Context, from, addr string) (net.Conn, error)
 	}
 }
 
-// roundTrip waits as long as a handshake between the hosts takes: for ever
-// while one direction is cut, unless a firewall refuses it first.
+// roundTrip waits for the duration of a handshake between the hosts. It blocks while either direction is cut, unless a
+// firewall refuses the connection.
 func (n *Network) roundTrip(ctx context.Context, from, to string) error {
 	for {
 		n.mu.Lock()
@@ -254,7 +248,7 @@ func opError(op, addr string, err error) error {
 	return fmt.Errorf("memconn: %w", &net.OpError{Op: op, Net: "mem", Addr: Addr(addr), Err: err})
 }
 
-// Addr is the address of an end: "host:port".
+// Addr is the "host:port" address of an endpoint.
 type Addr string
 
 // Network names the kind of address.

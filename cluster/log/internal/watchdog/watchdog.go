@@ -10,19 +10,19 @@ import (
 	"time"
 )
 
-// ticks is how many times in a row an operation must be seen. An idle node wakes for each.
+// ticks is the number of consecutive ticks after which an operation counts as stalled. Each tick wakes an idle node.
 const ticks = 6
 
-// Interval is the time between two ticks such that an operation of timeout is found.
+// Interval returns the tick interval that detects an operation that lasts for timeout.
 func Interval(timeout time.Duration) time.Duration { return timeout / ticks }
 
-// Pulse says what its owner is at: an odd number during an operation.
+// Pulse tracks the operations of one goroutine. Its counter is odd during an operation.
 type Pulse struct{ n atomic.Uint64 }
 
-// Begin says that an operation begins; an owner does one at a time.
+// Begin marks the start of an operation. Operations must not overlap.
 func (p *Pulse) Begin() { p.n.Add(1) }
 
-// End says that it has ended.
+// End marks the end of the operation.
 func (p *Pulse) End() { p.n.Add(1) }
 
 // Progress returns a number that changes with every operation, and whether one is in progress.
@@ -31,7 +31,7 @@ func (p *Pulse) Progress() (n uint64, pending bool) {
 	return n, n%2 == 1
 }
 
-// Each does operations one after another, up to the first that fails.
+// Each runs operations in order and stops at the first error.
 func (p *Pulse) Each(operations ...func() error) error {
 	for _, do := range operations {
 		p.Begin()
@@ -44,7 +44,7 @@ func (p *Pulse) Each(operations ...func() error) error {
 	return nil
 }
 
-// Watch sees one pulse.
+// Watch monitors one Pulse.
 type Watch struct {
 	pulse *Pulse
 	last  uint64
@@ -54,7 +54,7 @@ type Watch struct {
 // On returns a watch on p.
 func On(p *Pulse) *Watch { return &Watch{pulse: p} }
 
-// Stalled is called at every tick and reports whether the operation under way takes too long.
+// Stalled reports whether the current operation has taken too long. It must be called at every tick.
 func (w *Watch) Stalled() bool {
 	n := w.pulse.n.Load()
 	if n%2 == 0 || n != w.last {
