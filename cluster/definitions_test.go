@@ -24,7 +24,7 @@ type grouped struct {
 func (g grouped) Groups() []meta.GroupInfo { return g.groups }
 
 // A queue is not given to a group that has no leader, though it is the emptiest.
-func TestQueuesGoToGroupsThatAreLed(t *testing.T) {
+func TestQueuesAreNotPlacedInLeaderlessGroups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leaders := map[uint64]string{1: "", 2: "b"} // leaders of the groups with a local replica
 		var c atomic.Bool                           // whether c is alive; a and b always are
@@ -62,7 +62,7 @@ func TestQueuesGoToGroupsThatAreLed(t *testing.T) {
 }
 
 // Without a leader, if-unused and if-empty cannot be checked, but the definition can still be deleted.
-func TestAQueueThatNobodyLeadsCanBeDeleted(t *testing.T) {
+func TestLeaderlessQueueCanBeDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		top := topology.New()
 		for _, c := range []topology.Command{

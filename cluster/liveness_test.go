@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-func TestWhomATakeoverWaitsFor(t *testing.T) {
+func TestWhichNodesANewLeaderWaitsFor(t *testing.T) {
 	self, b1, b2 := leader.EdgeID{Node: "a", Epoch: 2}, leader.EdgeID{Node: "b", Epoch: 1}, leader.EdgeID{Node: "b", Epoch: 2}
 	up, down := []Peer{{b1, true}}, []Peer{{b1, false}}
 	for name, c := range map[string]struct {

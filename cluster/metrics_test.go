@@ -26,7 +26,7 @@ func (gossip) RoundTrip(id string) time.Duration {
 }
 
 // The metrics show replica lag, snapshot age and gossip round-trip times.
-func TestWhatIsKnownOfReplicasAndGossip(t *testing.T) {
+func TestReplicaAndGossipMetrics(t *testing.T) {
 	now := time.Now()
 	r := group.Figures{Group: 4, Leading: true, Last: 90, Snapshot: 7, SnapshotAt: now.Add(-time.Hour), Followers: []group.Follower{
 		{ServerID: "near@1", Last: 80, Behind: 1234, Heard: now}, {ServerID: "silent@2"},

@@ -16,7 +16,7 @@ import (
 )
 
 // Changing a transient queue's settings, for example by a policy, does not create the queue on other nodes.
-func TestTransientQueuesChangeWhereTheyAre(t *testing.T) {
+func TestTransientQueuesAreReconfiguredOnlyOnTheirNode(t *testing.T) {
 	m := definedHere{topology.New()}
 	self := leader.EdgeID{Node: "a@1", Epoch: 1}
 	for _, c := range []topology.Command{
@@ -38,7 +38,7 @@ func TestTransientQueuesChangeWhereTheyAre(t *testing.T) {
 
 // A leader repeats the full comparison while the group differs from the definitions, or queues are being created or
 // deleted.
-func TestAllQueuesAreLookedAtWhileSomeComeOrGo(t *testing.T) {
+func TestFullComparisonRepeatsWhileQueuesDiffer(t *testing.T) {
 	m := definedHere{topology.New()}
 	self := leader.EdgeID{Node: "a@1", Epoch: 1}
 	log := transient.NewLog(1<<20, func([]queue.ID) {})
@@ -78,7 +78,7 @@ func TestAllQueuesAreLookedAtWhileSomeComeOrGo(t *testing.T) {
 	is("another one has no settings", true)
 }
 
-func TestTheQueuesOfAGroupAtRestAreNotLookedAt(t *testing.T) {
+func TestIdleGroupSkipsTheFullComparison(t *testing.T) {
 	log := transient.NewLog(1<<20, func([]queue.ID) {})
 	r := newReconciler(7, leader.EdgeID{Node: "a@1", Epoch: 1}, definedHere{topology.New()}, log, nil, slog.New(slog.DiscardHandler))
 	use := func() {
@@ -106,7 +106,7 @@ type behind struct{ definedHere }
 func (behind) Current(context.Context) error { return leader.ErrUnavailable }
 
 // A deletion may commit late, so its queue accepts no messages until the outcome is known.
-func TestAQueueStaysSealedWhileItsDeletionIsOpen(t *testing.T) {
+func TestQueueStaysSealedWhileItsDeletionIsUndecided(t *testing.T) {
 	top := topology.New()
 	for _, c := range []topology.Command{
 		topology.DeclareVHost{VHost: topology.VHost{Name: "v"}},
@@ -158,7 +158,7 @@ func (l tardyLog) run() {
 }
 
 // Groups drop deleted queues as fast as clients can delete them.
-func TestDeletedQueuesAreForgottenTogether(t *testing.T) {
+func TestDeletedQueuesAreDroppedInBatches(t *testing.T) {
 	const queues = 1000
 	synctest.Test(t, func(t *testing.T) {
 		defined := topology.New()

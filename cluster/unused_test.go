@@ -30,7 +30,7 @@ func runUnused(t *testing.T, try func(context.Context, queue.ID, bool) error, f 
 	})
 }
 
-func TestAnUnusedQueueIsTriedUntilItIsDeleted(t *testing.T) {
+func TestDeletionOfAnUnusedQueueIsRetried(t *testing.T) {
 	var mu sync.Mutex
 	var at []time.Time
 	runUnused(t, func(context.Context, queue.ID, bool) error {
@@ -59,7 +59,7 @@ func TestAnUnusedQueueIsTriedUntilItIsDeleted(t *testing.T) {
 	}
 }
 
-func TestAQueueThatBecomesUnusedWhileItIsLookedAtIsLookedAtAgain(t *testing.T) {
+func TestQueueThatBecomesUnusedDuringACheckIsCheckedAgain(t *testing.T) {
 	var mu sync.Mutex
 	tries := 0
 	runUnused(t, func(context.Context, queue.ID, bool) error {

@@ -2,7 +2,7 @@ package alarm
 
 import "testing"
 
-func TestLimitsAreRead(t *testing.T) {
+func TestLimitsAreParsed(t *testing.T) {
 	for _, c := range []struct {
 		name, text string
 		parse      func(string) (Limit, error)
@@ -31,7 +31,7 @@ func TestLimitsAreRead(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoLimitIsRefused(t *testing.T) {
+func TestInvalidLimitsAreRejected(t *testing.T) {
 	for _, text := range []string{"", "x", "-1", "1.5", "1XB", "99999999999GB", "1 GB", "NaN", "Inf"} {
 		if l, err := ParseWatermark(text); err == nil {
 			t.Errorf("watermark %q is %+v", text, l)

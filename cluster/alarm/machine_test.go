@@ -6,7 +6,7 @@ import (
 	"testing/fstest"
 )
 
-func TestTheMemoryThatMayBeUsedIsTheLeastOfMachineAndControlGroups(t *testing.T) {
+func TestTotalMemoryIsTheMinimumOfMachineAndCgroups(t *testing.T) {
 	const machine, huge = 8 << 30, "9223372036854771712\n"
 	for _, c := range []struct {
 		name  string

@@ -109,7 +109,7 @@ func TestTheAlarmComesBeforeAFastPublisherFillsASmallNode(t *testing.T) {
 	})
 }
 
-func TestANodeThatIsShortHoldsBackItsOwnQueues(t *testing.T) {
+func TestAlarmBlocksTheQueuesThatItsNodeLeads(t *testing.T) {
 	g := &gauge{used: 600, total: 1000, free: 50_000_000}
 	run(t, g, func(t *testing.T, a *Alarms, told *[]Kind) {
 		for _, step := range []struct {
@@ -145,7 +145,7 @@ func TestANodeThatIsShortHoldsBackItsOwnQueues(t *testing.T) {
 	})
 }
 
-func TestAMajorityOfTheReplicasHoldsBackAQueue(t *testing.T) {
+func TestAlarmsOnAMajorityOfReplicasBlockAQueue(t *testing.T) {
 	run(t, &gauge{used: 1, total: 1000, free: 1 << 40}, func(t *testing.T, a *Alarms, _ *[]Kind) {
 		check := func(want map[queue.ID]string) {
 			t.Helper()
@@ -168,7 +168,7 @@ func TestAMajorityOfTheReplicasHoldsBackAQueue(t *testing.T) {
 	})
 }
 
-func TestAWordThatIsNotRepeatedCountsNoMore(t *testing.T) {
+func TestPeerAlarmExpiresUnlessRepeated(t *testing.T) {
 	run(t, &gauge{used: 1, total: 1000, free: 1 << 40}, func(t *testing.T, a *Alarms, _ *[]Kind) {
 		a.Heard("a", Memory)
 		for range 10 {
@@ -186,7 +186,7 @@ func TestAWordThatIsNotRepeatedCountsNoMore(t *testing.T) {
 	})
 }
 
-func TestWhoWaitsLooksAgainWithinASecond(t *testing.T) {
+func TestBlockedPublisherRechecksWithinASecond(t *testing.T) {
 	run(t, &gauge{used: 1, total: 1000, free: 1 << 40}, func(t *testing.T, a *Alarms, _ *[]Kind) {
 		a.Heard("a", Memory)
 		_, changed, _ := a.Blocked([]queue.ID{3})
@@ -255,7 +255,7 @@ func TestTheDiskLimitIsAtLeastWhatTheNodeNeeds(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeMeasuredRaisesNoAlarm(t *testing.T) {
+func TestFailedMeasurementRaisesNoAlarm(t *testing.T) {
 	g := &gauge{err: errors.New("no such file")}
 	run(t, g, func(t *testing.T, a *Alarms, _ *[]Kind) {
 		if got := reason(a, 1, 4); got != "" {

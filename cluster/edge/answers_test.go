@@ -7,7 +7,7 @@ import (
 )
 
 // An older leader ignores an answer that it does not know, so the message would stay unacknowledged.
-func TestOlderLeadersGetAnswersThatTheyKnow(t *testing.T) {
+func TestOlderLeadersGetOnlyOutcomesThatTheySupport(t *testing.T) {
 	for sent, older := range map[leader.Answer]leader.Answer{leader.Skip: leader.Ack, leader.Interrupt: leader.Requeue, leader.Fail: leader.Fail} {
 		encoded := toRequest(leader.Settle{Answer: sent})
 		decoded, _ := fromRequest(encoded)

@@ -30,7 +30,7 @@ func TestFiltersAndPositionsSurviveTheWire(t *testing.T) {
 	}
 }
 
-func TestAFilteredReaderResumesBehindWhatItHasSkipped(t *testing.T) {
+func TestFilteredReaderResumesAfterSkippedMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const skipped = 5000
 		r := newConsumerRig(t)

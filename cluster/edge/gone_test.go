@@ -42,7 +42,7 @@ func publishTo(t *testing.T, s *session, to confirm.Hearer, tag uint64) {
 
 // The session and attachment for a dead process are freed, even if callers still refer to them. If the process turns
 // out to be alive, new ones are created.
-func TestNothingIsLeftOfTheWayToAHomeThatIsGone(t *testing.T) {
+func TestSessionsOfADeadHomeNodeAreFreed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, log, home, gone := homeRig(t)
 		before := runtime.NumGoroutine()
@@ -96,7 +96,7 @@ func TestNothingIsLeftOfTheWayToAHomeThatIsGone(t *testing.T) {
 }
 
 // A publisher that is blocked on a session's budget is released when the session ends.
-func TestWhoWaitsForRoomHearsOfTheEnd(t *testing.T) {
+func TestBlockedPublisherIsReleasedWhenItsSessionEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, _, home, gone := homeRig(t)
 		e.cfg.UnconfirmedBytes = 100
@@ -129,7 +129,7 @@ func TestWhoWaitsForRoomHearsOfTheEnd(t *testing.T) {
 
 // A queue's target is not cached if the queue is deleted during the lookup, and is dropped when the definitions are
 // reset.
-func TestOfQueuesThatAreGoneNothingIsRemembered(t *testing.T) {
+func TestTargetsOfDeletedQueuesAreNotCached(t *testing.T) {
 	e := newEdge(t, &local{})
 	e.cfg.Locate = func(id queue.ID) (Target, bool) {
 		if id == 2 {

@@ -12,7 +12,7 @@ import (
 
 // Messages dead-lettered from a transient queue do not wait behind publishes that need the memory that they would free.
 // Those from a replicated queue do wait.
-func TestDeadLettersOutOfMemoryDoNotWaitForRoom(t *testing.T) {
+func TestTransientDeadLettersBypassBlockedPublishes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &local{}
 		t.Cleanup(l.lead(transient.NewLog(1<<20, func([]queue.ID) {}), leader.Config{}))
@@ -45,7 +45,7 @@ func TestDeadLettersOutOfMemoryDoNotWaitForRoom(t *testing.T) {
 
 // Messages dead-lettered from a transient queue count their hops to other nodes' transient queues, and use separate
 // sessions.
-func TestDeadLettersCountTheirWays(t *testing.T) {
+func TestTransientDeadLettersCountTheirHops(t *testing.T) {
 	e := newEdge(t, &local{})
 	for name, c := range map[string]struct {
 		to   Target

@@ -103,7 +103,7 @@ func wantOutcomes(t *testing.T, when string, o *fates, want ...string) {
 }
 
 // A message published to a queue that is being deleted is confirmed once the queue is gone (compatibility row I4).
-func TestI4WhatIsPublishedToADyingQueueIsConfirmed(t *testing.T) {
+func TestI4PublishToAQueueBeingDeletedIsConfirmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, d, o := dyingRig(t)
 		d.delete(2)
@@ -128,7 +128,7 @@ func TestI4WhatIsPublishedToADyingQueueIsConfirmed(t *testing.T) {
 }
 
 // A lagging node gets the definitions as a snapshot, which does not list the deleted queues.
-func TestADyingQueueGoesWithoutNotice(t *testing.T) {
+func TestDeletionIsDetectedWithoutANotification(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, d, o := dyingRig(t)
 		d.delete(2)
@@ -138,7 +138,7 @@ func TestADyingQueueGoesWithoutNotice(t *testing.T) {
 }
 
 // If the deletion never completes, the messages are not confirmed.
-func TestWhatIsPublishedToAQueueThatStaysIsRefused(t *testing.T) {
+func TestPublishIsNackedIfTheDeletionDoesNotComplete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, _, o := dyingRig(t)
 		time.Sleep(deletionTimeout + 2*followEvery)
@@ -150,7 +150,7 @@ func TestWhatIsPublishedToAQueueThatStaysIsRefused(t *testing.T) {
 }
 
 // The messages of channels without confirms do not hide the refusals of others.
-func TestRefusalsBesideMessagesWithoutConfirms(t *testing.T) {
+func TestNacksAreReportedAmongMessagesWithoutConfirms(t *testing.T) {
 	o := &fates{told: make(map[uint64]error)}
 	complete([]confirm.Receipt{{}, {Confirms: o, Tag: 1}}, []int{0, 1}, nil)
 	wantOutcomes(t, "both refused", o, "", "nack")

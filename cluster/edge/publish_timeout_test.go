@@ -16,7 +16,7 @@ import (
 
 // While a queue has no leader, a publish that can be nacked times out, and republishing it creates no duplicate. Other
 // messages wait (compatibility row Q7).
-func TestQ7PublishesFailWhereNobodyAnswers(t *testing.T) {
+func TestQ7PublishesTimeOutWithoutALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := newSlowRig(t)
 		r.stop()
@@ -58,7 +58,7 @@ func TestQ7PublishesFailWhereNobodyAnswers(t *testing.T) {
 }
 
 // Publishes time out even if messages that cannot fail have used up the whole budget.
-func TestQ7WhoWaitsForRoomHearsThatNobodyAnswers(t *testing.T) {
+func TestQ7BlockedPublishesTimeOutWithoutALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := newSlowRig(t)
 		r.stop()
@@ -116,7 +116,7 @@ func (l *parting) part(on bool) {
 
 // A message that was sent before its leader failed also times out, but is still enqueued exactly once. There is no
 // timeout while a leader is connected.
-func TestQ7WhatWasSentFailsOnceItsLeaderIsGone(t *testing.T) {
+func TestQ7InFlightPublishesTimeOutAfterLeaderLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, slow := newSlowRig(t)
 		r.stop()
@@ -148,7 +148,7 @@ func TestQ7WhatWasSentFailsOnceItsLeaderIsGone(t *testing.T) {
 
 // A connected leader may take longer than the publish timeout to respond. Blocked publishers are still admitted in
 // order.
-func TestWhoWaitsLongForRoomKeepsItsPlace(t *testing.T) {
+func TestBlockedPublishersStayInOrderWithASlowLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, slow := newSlowRig(t)
 		r.stop()

@@ -16,7 +16,7 @@ import (
 
 // Links break and leaders change at random, and proposals are lost or committed without a response. Each requeue must
 // count once, no message may be held by two consumers, and none may be lost.
-func TestEveryReturnCountsOnce(t *testing.T) {
+func TestEveryRequeueCountsOnce(t *testing.T) {
 	for s := *seed; s < *seed+100; s++ {
 		synctest.Test(t, func(t *testing.T) { returnAtRandom(t, s) })
 	}

@@ -73,7 +73,7 @@ func remoteEdge(t *testing.T, e *Edge) *Edge {
 
 // A leader is deposed and immediately reelected while the connection stays up. The unconfirmed batches are resent, even
 // though nothing new is published.
-func TestUnansweredBatchesGoAgainOverAStreamThatStands(t *testing.T) {
+func TestUnconfirmedBatchesAreResentAfterReelection(t *testing.T) {
 	for s := *seed; s < *seed+10; s++ {
 		synctest.Test(t, func(t *testing.T) {
 			const q queue.ID = 5

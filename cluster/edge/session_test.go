@@ -197,7 +197,7 @@ func (l *mortal) Propose(batch []byte, done func([]queue.Answer, error)) {
 }
 
 // After a forced recovery has lost confirmed messages, the group stores each new message exactly once.
-func TestPublishingGoesOnWhereTheGroupHasLostWhatItHad(t *testing.T) {
+func TestPublishingContinuesAfterForcedRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &local{}
 		e := newEdge(t, l)
@@ -233,7 +233,7 @@ func TestPublishingGoesOnWhereTheGroupHasLostWhatItHad(t *testing.T) {
 }
 
 // Publish blocks at the limit, the wait is visible to the caller, and a response unblocks it.
-func TestPublishBlocksAtTheBound(t *testing.T) {
+func TestPublishBlocksAtTheUnconfirmedLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &local{}
 		e := newEdge(t, l)
@@ -264,7 +264,7 @@ func TestPublishBlocksAtTheBound(t *testing.T) {
 }
 
 // A message as large as the limit is not starved by a steady flow of smaller ones.
-func TestALargeMessageGetsItsTurn(t *testing.T) {
+func TestLargeMessageIsNotStarved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &budget{limit: 1_000}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -305,7 +305,7 @@ func TestALargeMessageGetsItsTurn(t *testing.T) {
 
 // A restarted home node may receive batches that were meant for its previous process. Batches for its new queues are
 // appended regardless.
-func TestTwoProcessesOfAHomeAreTwoSessions(t *testing.T) {
+func TestRestartedHomeNodeGetsANewSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &local{}
 		log := transient.NewLog(1<<30, func([]queue.ID) {})
@@ -331,7 +331,7 @@ func TestTwoProcessesOfAHomeAreTwoSessions(t *testing.T) {
 
 // A home node that was presumed dead and lost its transient queues may get a new queue, and publishing to it must work.
 // The earlier messages, which no process received, belong to a deleted queue and are confirmed too.
-func TestAHomeThatWasGivenUpIsPublishedToAgain(t *testing.T) {
+func TestPublishingResumesToAHomeNodePresumedDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &local{}
 		t.Cleanup(l.lead(transient.NewLog(1<<30, func([]queue.ID) {}), leader.Config{}))

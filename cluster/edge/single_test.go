@@ -12,7 +12,7 @@ import (
 
 // The next single active consumer first gets the messages that its predecessor held, because the leader receives the
 // requeue before the cancel.
-func TestTheNextActiveConsumerGetsWhatGoesBackFirst(t *testing.T) {
+func TestNextActiveConsumerGetsRequeuedMessagesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
 		if err := r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q", SingleActive: true}); err != nil {
@@ -39,7 +39,7 @@ func TestTheNextActiveConsumerGetsWhatGoesBackFirst(t *testing.T) {
 }
 
 // The single active consumer stays active across a leader change, and the oldest waiting consumer succeeds it.
-func TestSingleActiveConsumerOverAChange(t *testing.T) {
+func TestSingleActiveConsumerSurvivesALeaderChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
 		if err := r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q", SingleActive: true, Quorum: true}); err != nil {

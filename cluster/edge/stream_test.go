@@ -12,7 +12,7 @@ import (
 
 // A stream consumer resumes at its position after a leader change, without duplicates or gaps, even if it had received
 // no message yet.
-func TestReadersOverAChange(t *testing.T) {
+func TestStreamConsumersSurviveALeaderChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
 		if err := r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q", Stream: true}); err != nil {

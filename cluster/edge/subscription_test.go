@@ -156,7 +156,7 @@ func TestConsumersResumeAtTheNextLeader(t *testing.T) {
 
 // The first acknowledgement is sent immediately and later ones are batched. Requests that others wait for are not
 // delayed.
-func TestAcknowledgementsGather(t *testing.T) {
+func TestAcknowledgementsAreBatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
 		s, h := r.subscribe(10)
@@ -184,7 +184,7 @@ func TestAcknowledgementsGather(t *testing.T) {
 	})
 }
 
-func TestCancelAndReleaseOverAChange(t *testing.T) {
+func TestCancelAndReleaseAcrossALeaderChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
 		s, h := r.subscribe(1)
@@ -203,7 +203,7 @@ func TestCancelAndReleaseOverAChange(t *testing.T) {
 	})
 }
 
-func TestGetHoldsUntilItIsAnswered(t *testing.T) {
+func TestGetHoldsItsMessageUntilSettled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
 		r.publish("1", "2")
@@ -230,7 +230,7 @@ func TestGetHoldsUntilItIsAnswered(t *testing.T) {
 	})
 }
 
-func TestConsumersHearThatTheirQueueIsGone(t *testing.T) {
+func TestConsumersAreNotifiedOfQueueDeletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
 		_, h := r.subscribe(1)
@@ -276,7 +276,7 @@ func (l *slowLog) hold(on bool) {
 
 // A message that was requeued as unseen and delivered again stays with its current consumer, even if the link breaks
 // before the leader has confirmed the requeue.
-func TestWhatWentBackUnseenAndCameAgainIsHeld(t *testing.T) {
+func TestRedeliveredUnseenMessageStaysWithItsConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, log := newSlowRig(t)
 		s, h := r.subscribe(2)
@@ -305,7 +305,7 @@ func TestWhatWentBackUnseenAndCameAgainIsHeld(t *testing.T) {
 
 // Releasing a consumer does not wait for the commit of an Unseen settlement whose link broke, because that is never
 // resent.
-func TestReleaseAfterWhatWentBackUnseen(t *testing.T) {
+func TestReleaseDoesNotWaitForALostUnseenSettlement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, log := newSlowRig(t)
 		s, h := r.subscribe(2)
@@ -332,7 +332,7 @@ func TestReleaseAfterWhatWentBackUnseen(t *testing.T) {
 }
 
 // A leader may commit a failed delivery and stop before it responds. The next leader does not count it again.
-func TestAFailureCountsOnceOverAChange(t *testing.T) {
+func TestFailedDeliveryCountsOnceAcrossALeaderChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, log := newSlowRig(t)
 		if err := r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q", Quorum: true}); err != nil {
@@ -432,7 +432,7 @@ func TestReleasedWaitsForTheLeader(t *testing.T) {
 }
 
 // The next leader learns of the release before it delivers anything.
-func TestReleasedWaitsForNoLeaderThatIsGone(t *testing.T) {
+func TestReleasedDoesNotWaitForALostLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
 		during, _ := r.subscribe(2)

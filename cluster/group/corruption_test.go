@@ -104,7 +104,7 @@ func TestUnreadableEndOfTheLogIsRepairedByTheOthers(t *testing.T) {
 }
 
 // Data that the log lost before a group was created cannot belong to that group, even though its owner is unknown.
-func TestAGroupBeginsOnDamagedLogs(t *testing.T) {
+func TestNewGroupStartsDespiteEarlierLogCorruption(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		for _, id := range three[1:] {
@@ -135,7 +135,7 @@ func TestAGroupBeginsOnDamagedLogs(t *testing.T) {
 }
 
 // If the votes were lost too, a group cannot be assumed to be new: all its entries may have been in the lost data.
-func TestAGroupThatMayHaveBeenLostDoesNotBegin(t *testing.T) {
+func TestPossiblyLostGroupIsNotBootstrappedAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()
@@ -165,7 +165,7 @@ func TestAGroupThatMayHaveBeenLostDoesNotBegin(t *testing.T) {
 }
 
 // A read error may be temporary, so a group's only replica is read again instead of being discarded.
-func TestTheOnlyReplicaIsLookedAtAgain(t *testing.T) {
+func TestOnlyReplicaIsRetriedAfterAReadError(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.replicas = three[:1]
@@ -237,7 +237,7 @@ func readAll(t *testing.T, p *process) {
 }
 
 // A corrupt entry that is not applied yet stops only this replica. Raft never sees the error, because it would panic.
-func TestDamagedEntryIsNeverApplied(t *testing.T) {
+func TestCorruptEntryIsNeverApplied(t *testing.T) {
 	for name, whose := range map[string]func(ps []*process, l *process) *process{
 		"follower": func(ps []*process, l *process) *process { return without(ps, l)[0] },
 		"leader":   func(_ []*process, l *process) *process { return l },

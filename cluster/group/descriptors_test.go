@@ -67,7 +67,7 @@ func TestReplicasWaitForADescriptor(t *testing.T) {
 }
 
 // A replica that cannot be opened for lack of a descriptor is not discarded. The open is retried.
-func TestAReplicaThatCannotBeOpenedForWantOfADescriptorIsNotDamaged(t *testing.T) {
+func TestDescriptorShortageDoesNotMarkAReplicaCorrupt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()
@@ -104,7 +104,7 @@ func TestAReplicaThatCannotBeOpenedForWantOfADescriptorIsNotDamaged(t *testing.T
 }
 
 // If Raft cannot open the newest snapshot, it falls back to an older one, and then misses the entries released since.
-func TestNoOlderSnapshotIsTakenForWantOfADescriptor(t *testing.T) {
+func TestDescriptorShortageDoesNotRestoreAnOlderSnapshot(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := often(newWorld(t))
 		ps := w.startThree()

@@ -9,7 +9,7 @@ import (
 )
 
 // An ineligible node leads no group until it is eligible again, even if it is the preferred leader.
-func TestANodeThatYieldsLeadsNothing(t *testing.T) {
+func TestIneligibleNodeLeadsNoGroup(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()
@@ -42,7 +42,7 @@ func TestANodeThatYieldsLeadsNothing(t *testing.T) {
 	})
 }
 
-func TestHandOverEndsWhenNobodyTakesOver(t *testing.T) {
+func TestHandOverReturnsIfNoNodeAcceptsLeadership(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()
@@ -64,7 +64,7 @@ func TestHandOverEndsWhenNobodyTakesOver(t *testing.T) {
 
 // The leader does not try a transfer to a node that is known to be ineligible, so it keeps serving without
 // interruption.
-func TestNobodyIsAskedWhoIsKnownToYield(t *testing.T) {
+func TestNoTransferIsTriedToAnIneligibleNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()
@@ -89,7 +89,7 @@ func TestNobodyIsAskedWhoIsKnownToYield(t *testing.T) {
 }
 
 // A node that refused a leadership transfer can accept a later one in the same term.
-func TestARefusalIsNotForTheTerm(t *testing.T) {
+func TestRefusedTransferCanSucceedLaterInTheSameTerm(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()
@@ -149,7 +149,7 @@ func TestAForgottenMemberIsRemovedFirst(t *testing.T) {
 }
 
 // The target may have been chosen before one of its nodes was known to be dead.
-func TestAVoterStaysWhileTheRestIsNoMajority(t *testing.T) {
+func TestVoterStaysIfTheOthersLackAMajority(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()
@@ -171,7 +171,7 @@ func TestAVoterStaysWhileTheRestIsNoMajority(t *testing.T) {
 	})
 }
 
-func TestADeadVoterIsRemovedBeforeOneThatIsNeededUntilThen(t *testing.T) {
+func TestDeadVoterIsRemovedBeforeALiveOne(t *testing.T) {
 	for i := range 2 {
 		bubble(t, func(t *testing.T) {
 			ps := newWorld(t).startThree()
@@ -185,7 +185,7 @@ func TestADeadVoterIsRemovedBeforeOneThatIsNeededUntilThen(t *testing.T) {
 }
 
 // Any leader can continue a move. Here the leader dies partway through, and the next one finishes it.
-func TestAMoveOutlivesItsDriver(t *testing.T) {
+func TestMoveSurvivesTheDeathOfItsLeader(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()

@@ -14,7 +14,7 @@ import (
 // A group that has lost its majority is force-recovered from one replica, or as an empty group. The other replicas
 // return with longer logs and may even elect a leader. They do not disturb the recovered group, and they converge on
 // its state.
-func TestAGroupBeginsAgain(t *testing.T) {
+func TestForcedRecoveryRestoresAGroup(t *testing.T) {
 	for _, empty := range []bool{false, true} {
 		bubble(t, func(t *testing.T) {
 			w := often(newWorld(t))
@@ -100,7 +100,7 @@ func TestAGroupBeginsAgain(t *testing.T) {
 
 // A corrupt replica that is waiting for a leader is discarded when the group is recovered from another replica. It is
 // kept if it is the recovery source itself.
-func TestADamagedReplicaInANewLife(t *testing.T) {
+func TestCorruptReplicaDuringForcedRecovery(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()
@@ -134,7 +134,7 @@ func TestADamagedReplicaInANewLife(t *testing.T) {
 
 // No replica discards its data before the recovery source has started the new epoch. If it never does, the group can be
 // recovered from another replica.
-func TestAnHeirThatNeverBegins(t *testing.T) {
+func TestRecoverySourceThatNeverStartsCanBeReplaced(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()
@@ -202,7 +202,7 @@ func (l thinned) Payload(index uint64) ([]byte, bool, error) {
 
 // A recovery source may have received a snapshot, but not the later entries that settle some of its messages. The
 // bodies of those messages were never sent, so the group continues without them.
-func TestAnHeirThatLagged(t *testing.T) {
+func TestLaggingRecoverySourceDropsMessagesWithoutBodies(t *testing.T) {
 	for name, wrap := range map[string]func(Entries, uint64) Entries{
 		"an entry is missing":  func(e Entries, index uint64) Entries { return hiding{e, index} },
 		"a message is missing": func(e Entries, index uint64) Entries { return thinned{e, index} },

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 )
 
-func TestAnswersComeInTheOrderOfTheCalls(t *testing.T) {
+func TestResultsArriveInProposalOrder(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()
@@ -53,7 +53,7 @@ func TestAnswersComeInTheOrderOfTheCalls(t *testing.T) {
 	})
 }
 
-func TestFollowerRefusesAndSaysSo(t *testing.T) {
+func TestFollowerRejectsProposals(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()
@@ -73,7 +73,7 @@ func TestFollowerRefusesAndSaysSo(t *testing.T) {
 	})
 }
 
-func TestBatchThatNobodyCouldApplyNeverEntersTheLog(t *testing.T) {
+func TestUndecodableBatchNeverEntersTheLog(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()
@@ -87,7 +87,7 @@ func TestBatchThatNobodyCouldApplyNeverEntersTheLog(t *testing.T) {
 	})
 }
 
-func TestConfirmedSurvivesEveryLeadersDeath(t *testing.T) {
+func TestConfirmedMessagesSurviveRepeatedLeaderKills(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()
@@ -146,7 +146,7 @@ func TestConfirmedSurvivesEveryLeadersDeath(t *testing.T) {
 	})
 }
 
-func TestAllKilledAtOnceComeBackWithEverything(t *testing.T) {
+func TestKillingAllReplicasLosesNothing(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.limits.Entries = 512
@@ -181,7 +181,7 @@ func TestAllKilledAtOnceComeBackWithEverything(t *testing.T) {
 
 // A dead-lettered message has left its queue. Until its target has stored it, it must survive any failure of the
 // replicas.
-func TestDeadLettersSurviveTheDeathOfAll(t *testing.T) {
+func TestDeadLettersSurviveKillingAllReplicas(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.limits.Entries = 512
@@ -258,7 +258,7 @@ func TestLeaderWithoutMajorityConfirmsNothing(t *testing.T) {
 	})
 }
 
-func TestLeadershipDriftsToThePreferredNode(t *testing.T) {
+func TestLeadershipMovesToThePreferredNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()
@@ -275,7 +275,7 @@ func TestLeadershipDriftsToThePreferredNode(t *testing.T) {
 	})
 }
 
-func TestStoppingHandsTheLeadershipOver(t *testing.T) {
+func TestStoppingTransfersLeadership(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()
@@ -398,7 +398,7 @@ func cut(network *memconn.Network, p *process) {
 }
 
 // A replica that is retired just as the host's context ends is stopped with the others.
-func TestRetiredAtTheEndIsStopped(t *testing.T) {
+func TestReplicaRetiredDuringShutdownIsStopped(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newWorld(t).start("a@1", "a@1")
 		awaitLeading(t, []*process{p})

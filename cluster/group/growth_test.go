@@ -7,7 +7,7 @@ import (
 )
 
 // The log's size in bytes, not its entry count, decides when a snapshot is due and how many trailing entries are kept.
-func TestBytesOfTheLogMakeASnapshotDue(t *testing.T) {
+func TestLogSizeTriggersASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limits := SnapshotLimits{Bytes: 100_000, Entries: 1 << 20, Trailing: 32_000, TrailingHeld: 1 << 20}
 		for _, size := range []int64{100, 1000} {
@@ -31,7 +31,7 @@ func TestBytesOfTheLogMakeASnapshotDue(t *testing.T) {
 	})
 }
 
-func TestALogIsKeptAtRestWhereASnapshotCostsMore(t *testing.T) {
+func TestIdleLogIsKeptIfASnapshotWouldCostMore(t *testing.T) {
 	for _, c := range []struct {
 		name       string
 		entries    uint64 // 1 KiB each

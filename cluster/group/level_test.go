@@ -16,7 +16,7 @@ import (
 
 // A replica stops when it reaches a level that its version does not support. It applies nothing further, reports the
 // reason, and keeps its whole log for a newer version.
-func TestReplicaOfAnOlderBuildStopsAndKeepsAll(t *testing.T) {
+func TestOlderVersionStopsItsReplicaAndKeepsItsData(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()
@@ -78,7 +78,7 @@ func TestReplicaOfAnOlderBuildStopsAndKeepsAll(t *testing.T) {
 }
 
 // A snapshot from a newer version does not count as corruption, so the replica is not rebuilt.
-func TestSnapshotOfANewerBuildIsNoDamage(t *testing.T) {
+func TestSnapshotFromANewerVersionIsNotCorruption(t *testing.T) {
 	damaged, unknown := make(chan error, 1), make(chan error, 1)
 	f := newFSM(theGroup, entries{raft.NewInmemStore()}, newGrowth(SnapshotLimits{}.withDefaults(), func(uint64, uint64) {}), new(log.Times),
 		func(uint64, []queue.ID) {}, func(err error) { damaged <- err }, func(err error) { unknown <- err })

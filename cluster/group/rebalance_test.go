@@ -7,7 +7,7 @@ import (
 
 // Groups that elect leaders together also become due for rebalancing together. Each waits only for the previous
 // transfer to finish, not for its own next periodic check.
-func TestLeadershipDriftsOnceAnotherGroupHasMoved(t *testing.T) {
+func TestRebalancingProceedsRightAfterAnotherGroupsTransfer(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()

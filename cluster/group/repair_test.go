@@ -219,7 +219,7 @@ func loseOneRecord(t *testing.T, ids []string, stop func(*process), n uint64) {
 	}
 }
 
-func TestAReplicaWithAShorterLogIsNoSourceForResynchronization(t *testing.T) {
+func TestReplicaWithAShorterLogIsNotAResyncSource(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps, l := repairWorld(t, w, three...)

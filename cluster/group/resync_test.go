@@ -36,7 +36,7 @@ func reconcile(t *testing.T, ps []*process, target ...string) {
 }
 
 // A replica is discarded for corruption that no read has hit only if the others can keep serving and resynchronize it.
-func TestAReplicaIsSparedWhileTheOthersAreWell(t *testing.T) {
+func TestReplicaIsDispensableWhileTheOthersAreHealthy(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()
@@ -64,7 +64,7 @@ func TestAReplicaIsSparedWhileTheOthersAreWell(t *testing.T) {
 }
 
 // A group's only replica is never discarded for corruption that no read has hit.
-func TestTheOnlyReplicaIsNotSpared(t *testing.T) {
+func TestOnlyReplicaIsNeverDispensable(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newWorld(t).start("a@1", "a@1")
 		awaitLeading(t, []*process{p})
@@ -75,7 +75,7 @@ func TestTheOnlyReplicaIsNotSpared(t *testing.T) {
 }
 
 // A replica with a corrupt log is closed, removed from its group and resynchronized. The group keeps serving meanwhile.
-func TestDamagedReplicaIsRebuilt(t *testing.T) {
+func TestCorruptReplicaIsRebuilt(t *testing.T) {
 	for _, who := range []string{"follower", "leader"} {
 		t.Run(who, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -125,7 +125,7 @@ func TestDamagedReplicaIsRebuilt(t *testing.T) {
 }
 
 // If the disk is too full to wipe the corrupt data, the rebuild resumes once there is space.
-func TestRebuildGoesOnWhenThereIsRoom(t *testing.T) {
+func TestRebuildResumesWhenDiskSpaceIsFreed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()
@@ -145,7 +145,7 @@ func TestRebuildGoesOnWhenThereIsRoom(t *testing.T) {
 }
 
 // A replica that has lost its votes is resynchronized from the others. A sole voter continues with its data.
-func TestVotesThatAreLost(t *testing.T) {
+func TestReplicaRecoversFromLostVotes(t *testing.T) {
 	for name, replicas := range map[string][]string{"three": three, "alone": three[:1]} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -204,7 +204,7 @@ func (unreadable) FirstIndex() (uint64, error) { return 0, log.ErrCorrupt }
 
 // A former recovery source must keep its recovery epoch when it loses its data. Otherwise the group would appear to be
 // waiting for it, and the others could not resynchronize it.
-func TestAReplicaThatHasLostAllKnowsItsLife(t *testing.T) {
+func TestRecoveryEpochSurvivesTheLossOfVotesAndLog(t *testing.T) {
 	snapshots, stable := raft.NewInmemSnapshotStore(), raft.NewInmemStore()
 	if _, err := snapshots.Create(raft.SnapshotVersionMax, 9, peer.FirstTerm(2)+3, raft.Configuration{}, 1, nil); err != nil {
 		t.Fatal(err)
@@ -221,7 +221,7 @@ func TestAReplicaThatHasLostAllKnowsItsLife(t *testing.T) {
 
 // A corrupt replica does not vote, even while there is no leader to remove it. It has lost entries that it
 // acknowledged, which in this test the third replica never received.
-func TestDamagedReplicaDoesNotVote(t *testing.T) {
+func TestCorruptReplicaDoesNotVote(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()
@@ -265,7 +265,7 @@ func TestDamagedReplicaDoesNotVote(t *testing.T) {
 }
 
 // A rebuild resumes after a crash between any two of its steps.
-func TestRebuildGoesOnAfterACrash(t *testing.T) {
+func TestRebuildResumesAfterACrash(t *testing.T) {
 	for _, step := range []uint64{stepMarked, stepRemoved, stepWiped} {
 		bubble(t, func(t *testing.T) {
 			w := often(newWorld(t))
@@ -336,7 +336,7 @@ func TestDiscardedReplicaLeavesNothing(t *testing.T) {
 
 // A replica in the middle of a snapshot transfer has message bodies but no log or snapshot. Discarding it must wipe
 // them.
-func TestReplicaThatIsBeingFilledIsNotEmpty(t *testing.T) {
+func TestReplicaWithOnlyIngestedBodiesIsNotEmpty(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		p := w.startThree()[0]

@@ -84,7 +84,7 @@ func TestSnapshotsReleaseTheLog(t *testing.T) {
 }
 
 // Publishers may be blocked until a large log is released, so releasing it must not depend on further growth.
-func TestAGroupAtRestLetsGoOfItsLog(t *testing.T) {
+func TestIdleGroupReleasesItsLog(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.limits = SnapshotLimits{Bytes: 1 << 20, Entries: 10_000, Trailing: 2 << 10, TrailingHeld: 1 << 20}
@@ -206,7 +206,7 @@ func (r *reclaiming) first() uint64 {
 
 // A message that is live in a snapshot may be settled and compacted before its body is sent. The body is omitted, and
 // the receiver does not serve until it has applied the settlement.
-func TestBodyReclaimedSinceTheSnapshotIsLeftOut(t *testing.T) {
+func TestBodyCompactedAfterTheSnapshotIsOmitted(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := often(newWorld(t))
 		ps := w.startThree()
@@ -258,7 +258,7 @@ func TestBodyReclaimedSinceTheSnapshotIsLeftOut(t *testing.T) {
 
 // Before a crash, messages that are live in the last snapshot may have been settled and compacted. The entries after
 // the snapshot account for them.
-func TestRestartAfterReclaimingWhatTheSnapshotCounts(t *testing.T) {
+func TestRestartAfterCompactingMessagesLiveInTheSnapshot(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := often(newWorld(t))
 		ps := w.startThree()
@@ -369,7 +369,7 @@ func TestStateWithoutItsBodiesIsRefused(t *testing.T) {
 }
 
 // An I/O error while writing a snapshot stops the node, as it does for the log. On a full disk the snapshot is retried.
-func TestAFailingDiskEndsTheHost(t *testing.T) {
+func TestAFailingDiskStopsTheHost(t *testing.T) {
 	for _, broken := range []error{syscall.EIO, syscall.ENOSPC} {
 		bubble(t, func(t *testing.T) {
 			w := often(newWorld(t))

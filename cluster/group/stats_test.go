@@ -6,7 +6,7 @@ import (
 )
 
 // The statistics show the leader, each replica's progress, and elections.
-func TestFiguresFollowTheGroup(t *testing.T) {
+func TestStatisticsTrackLeaderAndProgress(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := often(newWorld(t))
 		ps := w.startThree()
@@ -55,7 +55,7 @@ func TestFiguresFollowTheGroup(t *testing.T) {
 }
 
 // The leader reports that a stopped follower lacks everything written since it stopped.
-func TestWhatAFollowerLacks(t *testing.T) {
+func TestFollowerLagIsReported(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		ps := newWorld(t).startThree()
 		l := awaitLeading(t, ps)

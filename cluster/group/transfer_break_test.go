@@ -9,7 +9,7 @@ import (
 )
 
 // An interrupted transfer resumes where it ended. The group keeps its leader and term and commits meanwhile.
-func TestBrokenTransferGoesOnWhereItEnded(t *testing.T) {
+func TestInterruptedSnapshotTransferResumes(t *testing.T) {
 	interruptTransfer(t, []int{200, 400}, func(w *world, follower, _ *process) {
 		cut(w.network, follower)    // from both nodes, or the third would relay the transfer
 		time.Sleep(8 * time.Second) // until the silent connection times out
@@ -85,7 +85,7 @@ func interruptTransfer(t *testing.T, thresholds []int, interrupt func(w *world, 
 }
 
 // A transfer lasts as long as its size and the rate limit imply. Time is virtual, so nothing else adds to it.
-func TestTransferKeepsToItsRate(t *testing.T) {
+func TestSnapshotTransferObeysItsRateLimit(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		const (
 			rate    = 1 << 20

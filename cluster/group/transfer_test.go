@@ -27,7 +27,7 @@ func TestATransferThatFailedIsNotTriedAgainInItsTerm(t *testing.T) {
 }
 
 // Resign is called while the node is still the leader, both on a graceful stop and when leadership is rebalanced.
-func TestALeaderResignsBeforeItHandsOver(t *testing.T) {
+func TestLeaderResignsBeforeTransferringLeadership(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps := w.startThree()

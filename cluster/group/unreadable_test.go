@@ -112,7 +112,7 @@ func TestALeaderThatCannotReadItsLogStops(t *testing.T) {
 
 // A late corruption report refers to a replica that no longer exists. It must not affect the replacement, even one that
 // is still opening.
-func TestLateReportsOfDamageAreIgnored(t *testing.T) {
+func TestLateReportsOfCorruptionAreIgnored(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		var late func()

@@ -8,7 +8,7 @@ import (
 )
 
 // The cache stays near its memory budget, whatever the size of the entries and even if some are removed.
-func TestTheCacheCostsWhatItMay(t *testing.T) {
+func TestCacheMemoryMatchesItsBudget(t *testing.T) {
 	const budget = 16 << 20
 	heap := func() int64 {
 		runtime.GC()
@@ -45,7 +45,7 @@ func TestTheCacheCostsWhatItMay(t *testing.T) {
 }
 
 // An idle cache is emptied by the second call of rest, and caches new entries as usual afterward.
-func TestACacheAtRestIsEmptied(t *testing.T) {
+func TestIdleCacheIsEmptied(t *testing.T) {
 	c := newCache(1 << 20)
 	held := func(index uint64) bool {
 		_, ok := c.get(cacheKey{group: 1, index: index})

@@ -81,7 +81,7 @@ func TestAFullDiskIsFreed(t *testing.T) {
 }
 
 // A disk failure during compaction makes Run fail. The next start finds all live data.
-func TestFailuresOfRewritingEndTheLog(t *testing.T) {
+func TestDiskFailureDuringCompactionStopsTheLog(t *testing.T) {
 	for n := range uint64(60) {
 		synctest.Test(t, func(t *testing.T) {
 			disk := memfs.New(n)
@@ -138,7 +138,7 @@ func TestFailuresOfRewritingEndTheLog(t *testing.T) {
 }
 
 // A lost or corrupt file is detected in a compacted log.
-func TestDamageToRewrittenSegmentsIsFound(t *testing.T) {
+func TestCorruptionInCompactedSegmentsIsDetected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		l, live, es := filled(t, disk, small, 400)
@@ -220,7 +220,7 @@ func TestDamageToRewrittenSegmentsIsFound(t *testing.T) {
 
 // Corruption that the compactor finds marks a group corrupt only once the other replicas can rebuild this one. Until
 // then, all intact entries stay readable.
-func TestReclaimingWaitsForAGroupThatCannotSpareItsReplica(t *testing.T) {
+func TestCompactorDoesNotMarkAnIndispensableReplicaCorrupt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := writeGroups(t, 150, 700)
 		b, err := w.disk.Peek(w.segments[0])
@@ -269,7 +269,7 @@ func TestReclaimingWaitsForAGroupThatCannotSpareItsReplica(t *testing.T) {
 }
 
 // The space of a corrupt entry is freed after its group is dropped.
-func TestADamagedSegmentGoesWithItsGroup(t *testing.T) {
+func TestCorruptSegmentIsRemovedAfterDropGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := writeGroups(t, 12, 60)
 		b, err := w.disk.Peek(w.segments[0])

@@ -211,7 +211,7 @@ func all(b []byte) (ordinals []uint32) {
 	return ordinals
 }
 
-func TestReclaimingSurvivesCrashes(t *testing.T) {
+func TestCompactionSurvivesCrashes(t *testing.T) {
 	seeds := uint64(60)
 	if testing.Short() {
 		seeds = 8
@@ -325,7 +325,7 @@ func segments(t testing.TB, disk *memfs.FS) (files int, size int64) {
 }
 
 // One message stays unsettled while many later ones are published and settled.
-func TestAStuckMessageHoldsNothingElse(t *testing.T) {
+func TestStuckMessageDoesNotBlockCompaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		cfg := small
@@ -369,7 +369,7 @@ func TestAStuckMessageHoldsNothingElse(t *testing.T) {
 }
 
 // An entry that is reported live with nil ordinals is kept unchanged, while its neighbors are thinned.
-func TestEntriesAreKeptWhole(t *testing.T) {
+func TestFullyLiveEntriesAreNotThinned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		cfg := small

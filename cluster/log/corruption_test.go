@@ -157,7 +157,7 @@ func TestLostBlocksAreFound(t *testing.T) {
 	}
 }
 
-func TestCutFilesAreFound(t *testing.T) {
+func TestTruncatedFilesAreDetected(t *testing.T) {
 	w := writeGroups(t, 12, 60)
 	for at := int64(0); at < w.end; at += 8 {
 		disk := w.disk.Clone()
@@ -192,7 +192,7 @@ func TestCutFilesAreFound(t *testing.T) {
 	}
 }
 
-func TestOtherGroupsGoOnBesideACorruptOne(t *testing.T) {
+func TestCorruptGroupDoesNotAffectOthers(t *testing.T) {
 	w := writeGroups(t, 12, 60)
 	name := w.segments[0]
 	b, err := w.disk.Peek(name)
@@ -238,7 +238,7 @@ func TestOtherGroupsGoOnBesideACorruptOne(t *testing.T) {
 	l.mustEnd(t)
 }
 
-func TestDamageFoundWhileReadingIsReported(t *testing.T) {
+func TestCorruptionFoundWhileReadingIsReported(t *testing.T) {
 	w := writeGroups(t, 150, 700)
 	b, err := w.disk.Peek(w.segments[0])
 	if err != nil {
@@ -272,7 +272,7 @@ func TestDamageFoundWhileReadingIsReported(t *testing.T) {
 }
 
 // An unreadable sector counts as corruption, and only of the entry that it belongs to.
-func TestUnreadableSectorIsDamage(t *testing.T) {
+func TestUnreadableSectorIsCorruption(t *testing.T) {
 	w := writeGroups(t, 150, 700)
 	b, err := w.disk.Peek(w.segments[0])
 	if err != nil {
@@ -351,7 +351,7 @@ func TestTornTailIsWiped(t *testing.T) {
 }
 
 // The next segment's begin record proves that the previous segment was synced to its end.
-func TestDamageAtTheEndOfASegmentThatIsNotYetSealed(t *testing.T) {
+func TestCorruptionAtTheEndOfASegmentThatIsNotYetSealed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		l := start(t, disk, dir, small)

@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
-var seed = flag.Uint64("seed", 0, "replay one schedule of TestAcknowledgedSurvivesCrashes")
+var seed = flag.Uint64("seed", 0, "replay one schedule of TestAcknowledgedEntriesSurviveCrashes")
 
 // model describes the valid states of a group's log after a crash: all acknowledged operations, with or without the one
 // that was in flight.
@@ -164,7 +164,7 @@ func (m *model) matches(l *log.Log) error {
 	return nil
 }
 
-func TestAcknowledgedSurvivesCrashes(t *testing.T) {
+func TestAcknowledgedEntriesSurviveCrashes(t *testing.T) {
 	seeds := uint64(200)
 	if testing.Short() {
 		seeds = 30
@@ -276,7 +276,7 @@ func TestWithoutSyncNothingIsAcknowledged(t *testing.T) {
 	l.Close()
 }
 
-func TestWriteErrorEndsTheLog(t *testing.T) {
+func TestWriteErrorStopsTheLog(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
 	store(t, l.Log, 1, entries(1, 1, 5, 1, 100))

@@ -36,7 +36,7 @@ func (l *lines) count() int {
 }
 
 // Without a free file descriptor, a segment cannot be opened. Only that read fails, and it can be retried.
-func TestAReadWithoutADescriptorFailsAlone(t *testing.T) {
+func TestDescriptorShortageFailsOnlyTheRead(t *testing.T) {
 	w := writeGroups(t, 150, 700)
 	cfg := small
 	cfg.OpenFiles, cfg.CacheBytes = 1, 1
@@ -58,7 +58,7 @@ func TestAReadWithoutADescriptorFailsAlone(t *testing.T) {
 }
 
 // When descriptors run out, the log first closes the files that it keeps open for fast reads.
-func TestOwnDescriptorsAreGivenUpFirst(t *testing.T) {
+func TestDescriptorShortageClosesCachedFilesFirst(t *testing.T) {
 	w := writeGroups(t, 150, 700)
 	cfg := small
 	cfg.CacheBytes = 1
@@ -170,7 +170,7 @@ func TestTheLogWaitsForADescriptor(t *testing.T) {
 }
 
 // A log can be stopped while it waits for a descriptor.
-func TestALogThatWaitsForADescriptorEnds(t *testing.T) {
+func TestLogCanStopWhileWaitingForADescriptor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		l := start(t, disk, dir, small)

@@ -35,7 +35,7 @@ func (f failingFile) ReadAt(b []byte, off int64) (int, error) {
 }
 
 // A read that fails while its group is being dropped does not mark the new, empty group corrupt.
-func TestDamageToWhatWasDroppedIsNone(t *testing.T) {
+func TestCorruptionInDroppedDataIsIgnored(t *testing.T) {
 	w := writeGroups(t, 150, 700)
 	var l *running
 	var fail atomic.Bool // the log's own goroutines also read segments

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
-func TestHangingDiskEndsTheLog(t *testing.T) {
+func TestHangingDiskStopsTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		l := start(t, disk, dir, small)
@@ -141,7 +141,7 @@ func TestFullDiskRefusesAndRecovers(t *testing.T) {
 }
 
 // Raft would continue with a wrong last index if it failed to store the entries that replace conflicting ones.
-func TestFullDiskAfterAConflictEndsTheLog(t *testing.T) {
+func TestFullDiskAfterAConflictStopsTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		l := start(t, disk, dir, small)
@@ -163,7 +163,7 @@ func TestFullDiskAfterAConflictEndsTheLog(t *testing.T) {
 
 // A follower with a full disk installs a snapshot and cannot store the next entries. Raft does not rely on any deleted
 // entry, so the log keeps running and stores them once there is space.
-func TestFullDiskBehindASnapshotRefusesAndRecovers(t *testing.T) {
+func TestFullDiskAfterASnapshotRefusesAndRecovers(t *testing.T) {
 	for _, first := range []uint64{51, 60} {
 		synctest.Test(t, func(t *testing.T) {
 			disk := memfs.New(1)
@@ -194,7 +194,7 @@ func TestFullDiskBehindASnapshotRefusesAndRecovers(t *testing.T) {
 }
 
 // A conflict with the first entry also deletes the whole log, but here the replacement entries must be stored.
-func TestFullDiskAfterAConflictWithTheFirstEntryEndsTheLog(t *testing.T) {
+func TestFullDiskAfterAConflictWithTheFirstEntryStopsTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		l := start(t, disk, dir, small)
@@ -253,7 +253,7 @@ func TestRecoveredTailIsSyncedBeforeItIsServed(t *testing.T) {
 	}
 }
 
-func TestRaftRunsOnIt(t *testing.T) {
+func TestRaftRunsOnTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		l := start(t, disk, dir, small)

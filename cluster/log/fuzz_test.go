@@ -185,7 +185,7 @@ func FuzzPairs(f *testing.F) {
 	})
 }
 
-func TestFooterIsWhatTheRecordsSay(t *testing.T) {
+func TestFooterMatchesTheRecords(t *testing.T) {
 	for _, sizes := range [][]int{{}, {1}, {0, 5, 9000, 1, 77, 4096}} {
 		b := image(true, sizes...)
 		s, err := parseHeaderBlock("d", b)

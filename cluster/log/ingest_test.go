@@ -34,7 +34,7 @@ func wantBody(t testing.TB, g *log.Group, e *raft.Log) {
 }
 
 // An empty group ingests the bodies of a snapshot, and its log continues after the snapshot.
-func TestAdoptedBodiesAreReleasedEntries(t *testing.T) {
+func TestIngestedBodiesActAsReleasedEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		cfg := small
@@ -104,7 +104,7 @@ func TestAdoptedBodiesAreReleasedEntries(t *testing.T) {
 }
 
 // The log has uncommitted entries at indexes for which a snapshot brings different bodies.
-func TestAnAdoptedBodyComesBeforeAnUncommittedEntry(t *testing.T) {
+func TestIngestedBodyOverridesAnUncommittedEntry(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
 	own := entries(1, 1, 100, 2, 100)
@@ -138,7 +138,7 @@ func TestAnAdoptedBodyComesBeforeAnUncommittedEntry(t *testing.T) {
 	l.mustEnd(t)
 }
 
-func TestAdoptedIsDurableWhenSynced(t *testing.T) {
+func TestIngestedBodiesAreDurableAfterSync(t *testing.T) {
 	for s := range uint64(30) {
 		synctest.Test(t, func(t *testing.T) {
 			disk := memfs.New(s)
@@ -158,7 +158,7 @@ func TestAdoptedIsDurableWhenSynced(t *testing.T) {
 
 // When Raft deletes a log with an uncommitted tail, the tail counts as released although the state has not reached it.
 // Bodies ingested for those indexes must stay until Raft appends again.
-func TestAdoptedBodiesStayUntilRaftGoesOn(t *testing.T) {
+func TestIngestedBodiesStayUntilRaftAppendsAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := start(t, memfs.New(1), dir, small)
 		store(t, l.Log, 1, entries(1, 1, 100, 2, 100))
@@ -196,7 +196,7 @@ func TestAdoptedBodiesStayUntilRaftGoesOn(t *testing.T) {
 
 // A replica is force-recovered in the middle of a snapshot transfer. The bodies that it ingested must not shadow the
 // entries that it stores in the new recovery epoch.
-func TestAnEntryOfALaterLifeIsItsOwnBody(t *testing.T) {
+func TestIngestedBodiesDoNotShadowALaterRecoveryEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := start(t, memfs.New(1), dir, small)
 		g := l.Group(1)

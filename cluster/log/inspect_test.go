@@ -35,7 +35,7 @@ func compacted(t *testing.T) *memfs.FS {
 	return disk
 }
 
-func TestInspectExplainsAFolder(t *testing.T) {
+func TestInspectDescribesADirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := compacted(t)
 		before, _ := disk.ReadDir(dir)
@@ -69,7 +69,7 @@ func TestInspectExplainsAFolder(t *testing.T) {
 	})
 }
 
-func TestInspectFindsDamage(t *testing.T) {
+func TestInspectFindsCorruption(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := compacted(t)
 		names, _ := disk.ReadDir(dir)

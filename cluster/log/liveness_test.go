@@ -3,7 +3,7 @@ package log
 import "testing"
 
 // A pass counts all new segments, and a bounded number of the others in rotation.
-func TestPassesCountInTurn(t *testing.T) {
+func TestPassesRecountSegmentsInRotation(t *testing.T) {
 	const size = 12
 	var segments []*segment
 	for n := range uint64(size) {
@@ -30,7 +30,7 @@ func TestPassesCountInTurn(t *testing.T) {
 	}
 }
 
-func TestEventsAreCutWhereTheyEnd(t *testing.T) {
+func TestTruncateCutsIndexEvents(t *testing.T) {
 	x := index{}
 	g := x.group(1)
 	g.span(1, 100)

@@ -193,7 +193,7 @@ func TestManyGroupsAtOnce(t *testing.T) {
 	l.mustEnd(t)
 }
 
-func TestBytesAreToldApartByGroup(t *testing.T) {
+func TestBytesAreCountedPerGroup(t *testing.T) {
 	fs := memfs.New(1)
 	l := start(t, fs, dir, small)
 	store(t, l.Log, 1, entries(1, 1, 100, 1, 3000)) // in several segments
@@ -243,7 +243,7 @@ func TestCacheStaysInItsBudget(t *testing.T) {
 	l.mustEnd(t)
 }
 
-func TestCacheForgetsWhatIsCutOff(t *testing.T) {
+func TestCacheDropsTruncatedEntries(t *testing.T) {
 	l := start(t, memfs.New(1), dir, small)
 	for i := range uint64(200) {
 		store(t, l.Log, 1, entries(1, 1, 100, i, 10))
@@ -268,7 +268,7 @@ func TestConfigIsChecked(t *testing.T) {
 	}
 }
 
-func TestStoppedLogRefuses(t *testing.T) {
+func TestStoppedLogRejectsCalls(t *testing.T) {
 	l := start(t, memfs.New(1), dir, small)
 	store(t, l.Log, 1, entries(1, 1, 2, 1, 10))
 	l.mustEnd(t)

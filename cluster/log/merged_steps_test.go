@@ -141,7 +141,7 @@ func checkProgram(seed uint64) error {
 	return nil
 }
 
-func TestAProgramSaysWhatItsEventsSay(t *testing.T) {
+func TestMergedStepsAreEquivalentToTheirEvents(t *testing.T) {
 	for seed := range uint64(100_000) {
 		if err := checkProgram(seed); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
@@ -158,7 +158,7 @@ func FuzzProgram(f *testing.F) {
 	})
 }
 
-func TestProgramsStayShort(t *testing.T) {
+func TestMergedStepsStayShort(t *testing.T) {
 	var p mergedSteps
 	for i := range uint64(10_000) { // years of compactions
 		p.add(event{kind: kindEntry, first: i*100 + 1, last: i*100 + 100})

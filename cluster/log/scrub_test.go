@@ -13,7 +13,7 @@ import (
 )
 
 // The scrubber finds a flipped bit in an entry that is never read. A flipped bit in dead data affects no group.
-func TestDamageIsFoundBeforeItIsNeeded(t *testing.T) {
+func TestScrubberFindsCorruptionInUnreadEntries(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		rate   int64
@@ -74,7 +74,7 @@ func TestDamageIsFoundBeforeItIsNeeded(t *testing.T) {
 }
 
 // A segment is scrubbed once a day, within the rate limit.
-func TestScrubbingIsSlow(t *testing.T) {
+func TestScrubbingIsRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := writeGroups(t, 1500, 700)
 		cfg := small

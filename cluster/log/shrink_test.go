@@ -53,7 +53,7 @@ func (f freeingFile) Close() error {
 }
 
 // Freeing 64 MiB at once would block every sync on the disk meanwhile.
-func TestWhatIsRemovedIsFreedInSteps(t *testing.T) {
+func TestRemovedFilesAreFreedInSteps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &freeing{FS: memfs.New(1), removed: map[string]bool{}}
 		l := start(t, disk, dir, small)
@@ -75,7 +75,7 @@ func TestWhatIsRemovedIsFreedInSteps(t *testing.T) {
 }
 
 // While the log is being written, the files of removed segments are reused. An idle log keeps none of them.
-func TestRemovedSegmentsBecomeNewOnes(t *testing.T) {
+func TestRemovedSegmentFilesAreReused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		l := start(t, disk, dir, small)
@@ -95,7 +95,7 @@ func TestRemovedSegmentsBecomeNewOnes(t *testing.T) {
 }
 
 // A read succeeds even if its segment is removed meanwhile.
-func TestWhatIsReadIsNotCutOff(t *testing.T) {
+func TestFileIsNotTruncatedDuringARead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l *running
 		var reading atomic.Bool // the log's own goroutines also read segments

@@ -33,7 +33,7 @@ func (f meteredFile) ReadAt(b []byte, off int64) (int, error) {
 }
 
 // Open reads the footer of each segment, and entries only from the active one. A long backlog does not slow it down.
-func TestAStartReadsNoBacklog(t *testing.T) {
+func TestOpenDoesNotReadTheBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const segments, size = 40, 256 << 10
 		disk, cfg := memfs.New(1), log.Config{SegmentBytes: size}
@@ -74,7 +74,7 @@ func TestABacklogIsReadAhead(t *testing.T) {
 }
 
 // An idle log frees its 1 MiB read-ahead buffers.
-func TestBuffersAreGivenBack(t *testing.T) {
+func TestIdleLogFreesItsBuffers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := small
 		cfg.CacheBytes = 1 // everything is read from the disk

@@ -41,7 +41,7 @@ func spoil(t *testing.T, disk *memfs.FS, at int64) {
 
 // An unreadable sector inside one entry of the active segment marks only that entry's group corrupt. It does so at
 // every start, until the group is dropped.
-func TestUnreadableSectorInTheTailCostsItsGroup(t *testing.T) {
+func TestUnreadableSectorInTheTailAffectsOnlyItsGroup(t *testing.T) {
 	for _, name := range []string{"in the middle", "in the last record", "in the last record, of which nothing says that it was synced"} {
 		t.Run(name, func(t *testing.T) {
 			disk := memfs.New(1)
@@ -91,7 +91,7 @@ func TestUnreadableSectorInTheTailCostsItsGroup(t *testing.T) {
 
 // Whichever sector is unreadable, the node starts and no group loses data silently. Records that may have begun in the
 // sector could belong to any group, and could have been synced.
-func TestNoUnreadableSectorOfTheTailIsForgotten(t *testing.T) {
+func TestUnreadableTailSectorCausesNoSilentLoss(t *testing.T) {
 	w := writeGroups(t, 40, 300)
 	for at := int64(0); at < w.end; at += 512 {
 		disk := w.disk.Clone()
@@ -130,7 +130,7 @@ func TestNoUnreadableSectorOfTheTailIsForgotten(t *testing.T) {
 
 // An unreadable sector causes no silent loss after a crash during a write either, when no record may prove yet that the
 // previous write was synced.
-func TestNothingIsForgottenInAnUnreadableSectorAfterACrash(t *testing.T) {
+func TestUnreadableSectorAfterACrashCausesNoSilentLoss(t *testing.T) {
 	corrupt, well := 0, 0
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 3))
@@ -226,7 +226,7 @@ func TestUnreadableSectorMayHaveHeldAllOfAGroup(t *testing.T) {
 }
 
 // A group that restarted from its first entry after the corrupt position has lost nothing.
-func TestAGroupThatBeganBehindTheDamageIsWhole(t *testing.T) {
+func TestGroupThatStartedAfterTheCorruptionIsIntact(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
 	store(t, l.Log, 1, entries(1, 1, 5, 1, 100))
@@ -249,7 +249,7 @@ func TestAGroupThatBeganBehindTheDamageIsWhole(t *testing.T) {
 }
 
 // An unreadable sector in space that was never written is harmless.
-func TestUnreadableSectorBehindTheTailCostsNothing(t *testing.T) {
+func TestUnreadableSectorInUnwrittenSpaceIsHarmless(t *testing.T) {
 	next := dir + "/0000000000000002.seg"
 	for what, place := range map[string]struct {
 		name string
@@ -280,7 +280,7 @@ func TestUnreadableSectorBehindTheTailCostsNothing(t *testing.T) {
 }
 
 // A segment with an all-zero header does not count as unused, even if no record follows.
-func TestZerosForAHeaderAreDamage(t *testing.T) {
+func TestZeroedHeaderIsCorruption(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
 	store(t, l.Log, 1, entries(1, 1, 50, 1, 1000))
@@ -298,8 +298,8 @@ func TestZerosForAHeaderAreDamage(t *testing.T) {
 	l.mustEnd(t)
 }
 
-// Like TestUnreadableSectorBehindTheTailCostsNothing, but with reused files that are full of old records.
-func TestUnreadableSectorInWhatIsLeftOfAnotherSegmentCostsNothing(t *testing.T) {
+// Like TestUnreadableSectorInUnwrittenSpaceIsHarmless, but with reused files that are full of old records.
+func TestUnreadableSectorInStaleDataOfAReusedFileIsHarmless(t *testing.T) {
 	for what, c := range map[string]struct {
 		fromEnd int // position in the list of files, counted from the end
 		at      int64
@@ -341,7 +341,7 @@ func TestUnreadableSectorInWhatIsLeftOfAnotherSegmentCostsNothing(t *testing.T) 
 }
 
 // If a group had entries in a lost segment, a later release record does not make its log look complete.
-func TestWhatFollowsALostSegmentIsNoWholeLog(t *testing.T) {
+func TestReleaseDoesNotHideALostSegment(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
 	store(t, l.Log, 1, entries(1, 1, 5, 1, 100))
@@ -361,7 +361,7 @@ func TestWhatFollowsALostSegmentIsNoWholeLog(t *testing.T) {
 }
 
 // A corrupt segment is removed once all groups with data in it have been dropped. Later starts still detect the loss.
-func TestADamagedSegmentLeavesTheDisk(t *testing.T) {
+func TestCorruptSegmentIsEventuallyRemoved(t *testing.T) {
 	for what, at := range map[string]int64{"header": 0, "somebody's record": 8 << 10, "the body of one": -1} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -406,7 +406,7 @@ func TestADamagedSegmentLeavesTheDisk(t *testing.T) {
 }
 
 // Every start reads the end of each sealed segment. That read also covers the entry just before the footer.
-func TestUnreadableSectorBeforeAFooterCostsItsGroup(t *testing.T) {
+func TestUnreadableSectorBeforeAFooterAffectsOnlyItsGroup(t *testing.T) {
 	const size = 1200 // large enough that a 512-byte sector from its first half touches no neighbor
 	w := writeGroups(t, 150, size)
 	b, err := w.disk.Peek(tailName)
@@ -429,7 +429,7 @@ func TestUnreadableSectorBeforeAFooterCostsItsGroup(t *testing.T) {
 }
 
 // A truncated segment must not be mistaken for an unused one.
-func TestACutOffTailIsALoss(t *testing.T) {
+func TestTruncatedLastSegmentIsReportedAsLoss(t *testing.T) {
 	for _, size := range []int64{0, 1, 2000, 2100, 5000} {
 		disk := memfs.New(1)
 		l := start(t, disk, dir, small)

@@ -42,7 +42,7 @@ func TestNodesFindEachOtherThroughOneSeed(t *testing.T) {
 	})
 }
 
-func TestHowLongMembersTakeToAnswerIsKnown(t *testing.T) {
+func TestRoundTripTimesAreMeasured(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, _, _ := trio(t, net)
 		const way = 3 * time.Millisecond
@@ -60,7 +60,7 @@ func TestHowLongMembersTakeToAnswerIsKnown(t *testing.T) {
 	})
 }
 
-func TestWhoGetsNoAnswersMayBeToBlame(t *testing.T) {
+func TestFailedProbesWorsenTheHealthScore(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, _, _ := trio(t, net)
 		if score, started := a.Health(); score != 0 || !started {
@@ -89,7 +89,7 @@ func TestADeadNodeIsReportedWithinSixSeconds(t *testing.T) {
 	})
 }
 
-func TestAStopIsAFarewell(t *testing.T) {
+func TestGracefulStopIsAnnounced(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, b, c := trio(t, net)
 		from := time.Now()
@@ -353,7 +353,7 @@ func TestOneWayCutsDoNotSplitTheRest(t *testing.T) {
 	})
 }
 
-func TestLostPacketsKillNobody(t *testing.T) {
+func TestPacketLossCausesNoFalseDeaths(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		net.SetLoss(0.1)
 		net.SetDelay(10*time.Millisecond, 40*time.Millisecond)
@@ -369,7 +369,7 @@ func TestLostPacketsKillNobody(t *testing.T) {
 	})
 }
 
-func TestALoneNodeSaysSoOnceAMinute(t *testing.T) {
+func TestLoneNodeWarnsOnceAMinute(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a := start(t, net, "10.0.0.1", "alpha", 'a', nil)
 		time.Sleep(59 * time.Second)

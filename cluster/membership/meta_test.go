@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-func TestMetadataComesBackAsItWas(t *testing.T) {
+func TestMetadataRoundTrip(t *testing.T) {
 	for _, m := range []Member{
 		{},
 		{ClusterID: clusterX, PeerAddr: "10.0.0.1:7947", AMQPAddr: "[fd00::1]:5672", Zone: "zürich-1", Version: "1.2.3"},
@@ -25,7 +25,7 @@ func TestMetadataComesBackAsItWas(t *testing.T) {
 	}
 }
 
-func TestMetadataThatCannotBeToldIsRefused(t *testing.T) {
+func TestUnencodableMetadataIsRejected(t *testing.T) {
 	long := strings.Repeat("z", 200)
 	for name, m := range map[string]Member{
 		"a field above 255 bytes":      {Zone: strings.Repeat("z", 256)},

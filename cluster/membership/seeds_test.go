@@ -78,7 +78,7 @@ func TestSeedsAreBounded(t *testing.T) {
 	}
 }
 
-func TestWrongConfigurationsAreToldAtStart(t *testing.T) {
+func TestInvalidConfigIsReportedAtStartup(t *testing.T) {
 	if _, err := New(validConfig()); err != nil {
 		t.Fatalf("a good one: %v", err)
 	}

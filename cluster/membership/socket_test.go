@@ -92,7 +92,7 @@ func TestRealSockets(t *testing.T) {
 	stop()
 }
 
-func TestAProbeSeesAndIsNotSeen(t *testing.T) {
+func TestProbeListsMembersWithoutJoining(t *testing.T) {
 	a, _ := socketNode(t, "a", '1')
 	b, _ := socketNode(t, "b", '2')
 	at := a.table.me().GossipAddr
@@ -113,7 +113,7 @@ func TestAProbeSeesAndIsNotSeen(t *testing.T) {
 	}
 }
 
-func TestABusyPortIsToldInOneLine(t *testing.T) {
+func TestBusyPortIsReportedInOneLine(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

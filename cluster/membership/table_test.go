@@ -17,7 +17,7 @@ func member(name string, digit byte, epoch uint64, cluster string) Member {
 	return Member{ID: id(name, digit), Name: name, Epoch: epoch, ClusterID: cluster}
 }
 
-func TestJudgement(t *testing.T) {
+func TestAdmissionRules(t *testing.T) {
 	self := member("alpha", 'a', 5, clusterX)
 	table := newTable(self)
 	table.alive(member("beta", 'b', 3, clusterX))
@@ -85,7 +85,7 @@ func TestTheTableIsBounded(t *testing.T) {
 	})
 }
 
-func TestRemarksAreLimitedAndBounded(t *testing.T) {
+func TestWarningsAreThrottledInBoundedMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &lines{}
 		r := newThrottledLog(slog.New(slog.NewTextHandler(log, nil)))
@@ -157,7 +157,7 @@ func TestUnreadableNodesAreRefused(t *testing.T) {
 
 // A seed in another cluster may list joining nodes that have no cluster ID yet. Admitting them would pull them into
 // this cluster.
-func TestAnotherClustersNewcomersAreNotMet(t *testing.T) {
+func TestNodesJoiningAnotherClusterAreNotAdmitted(t *testing.T) {
 	node := func(m Member) *memberlist.Node {
 		m.PeerAddr, m.AMQPAddr = "10.0.0.9:7947", "10.0.0.9:5672"
 		meta, err := encodeMeta(m)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestStrangersAreBounded(t *testing.T) {
+func TestUnauthenticatedStreamsAreLimited(t *testing.T) {
 	in, out, done := make(chan net.Conn), make(chan net.Conn), make(chan struct{})
 	ended := make(chan struct{})
 	go func() {

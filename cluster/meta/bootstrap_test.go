@@ -101,7 +101,7 @@ func TestOneExpectedNodeFormsAloneAndOthersJoin(t *testing.T) {
 }
 
 // Each node could form a cluster alone, but has seeds and so looks for other nodes first.
-func TestSeededNodesLookAroundBeforeOneFormsAlone(t *testing.T) {
+func TestSeededNodesSearchBeforeFormingAlone(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		change := func(cfg *Config) { cfg.Expect, cfg.Seeded = 1, true }
 		nodes := c.addAll(change, "a", "b", "c")

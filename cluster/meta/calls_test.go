@@ -19,7 +19,7 @@ func (slowFSM) Apply(*raft.Log) any {
 }
 
 // A call that commits while the node is stopping still completes. Otherwise its caller would block the shutdown.
-func TestNobodyIsLeftWithoutAnAnswerWhenRaftStops(t *testing.T) {
+func TestPendingCallsCompleteWhenRaftStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
 		addr, transport := raft.NewInmemTransport("")

@@ -179,7 +179,7 @@ func TestForgottenNodeCannotComeBack(t *testing.T) {
 }
 
 // A node that is forgotten while it is partitioned finds out when the partition heals.
-func TestANodeThatWasForgottenWhileCutOffEnds(t *testing.T) {
+func TestNodeForgottenDuringAPartitionStops(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.obey(t)
 		nodes := c.addAll(nil, "a", "b", "c", "d")
@@ -202,7 +202,7 @@ func TestANodeThatWasForgottenWhileCutOffEnds(t *testing.T) {
 }
 
 // A node that returns with an empty disk is a new server, and the old server is removed completely.
-func TestWipedNodeLeavesNoGhost(t *testing.T) {
+func TestOldServerOfAWipedNodeIsRemoved(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.obey(t)
 		nodes := c.addAll(nil, "a", "b", "c")
@@ -264,7 +264,7 @@ func TestReplicasOfALostNodeAreMadeElsewhere(t *testing.T) {
 }
 
 // With three nodes there is no spare node, so the lost node keeps its replicas.
-func TestReplicasWaitWhileNobodyCanTakeThem(t *testing.T) {
+func TestReplicasStayOnALostNodeWithoutASpare(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.obey(t)
 		c.addAll(func(cfg *Config) { cfg.RebuildAfter = time.Minute }, "a", "b", "c")
@@ -280,7 +280,7 @@ func TestReplicasWaitWhileNobodyCanTakeThem(t *testing.T) {
 	})
 }
 
-func TestDeadNodeIsForgottenWhenThatIsWanted(t *testing.T) {
+func TestDeadNodeIsForgottenIfConfigured(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.obey(t)
 		c.addAll(func(cfg *Config) { cfg.ForgetAfter = time.Minute }, "a", "b", "c", "d")
@@ -330,7 +330,7 @@ func TestNothingIsPlacedOnADrainedNode(t *testing.T) {
 	})
 }
 
-func TestReportsOfEarlierLeadersArePassedOver(t *testing.T) {
+func TestReportsFromEarlierLeadersAreIgnored(t *testing.T) {
 	s := newState()
 	s.groups[1] = GroupInfo{ID: 1, Initial: []string{"a"}, Replicas: []string{"a"}, Target: []string{"a"}}
 	for _, report := range []struct {
@@ -375,7 +375,7 @@ func TestANodeThatIsNeededIsNotForgotten(t *testing.T) {
 }
 
 // If a node dies before it has received a new replica, the replica is soon placed elsewhere.
-func TestReplicasThatDidNotComeAreMadeElsewhere(t *testing.T) {
+func TestPendingReplicasOfADeadNodeArePlacedElsewhere(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.addAll(nil, "a", "b", "c")
 		c.awaitReady(20 * time.Second)

@@ -63,7 +63,7 @@ func TestNodesThatJoinLeadTheirShareOfTheQueues(t *testing.T) {
 }
 
 // A leader that an operator has chosen stays until Rebalance is called.
-func TestAnOperatorsLeaderStays(t *testing.T) {
+func TestPinnedLeaderStaysUntilRebalance(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.obey(t)
 		c.addAll(nil, "a", "b", "c")
@@ -180,7 +180,7 @@ func TestAGroupFollowsItsQueuesPolicies(t *testing.T) {
 }
 
 // When a node leads too many groups, only those that no operator has pinned to it are reassigned.
-func TestChosenLeadersAreNoSurplus(t *testing.T) {
+func TestPinnedGroupsAreNotReassigned(t *testing.T) {
 	keeper := &leaderState{m: &Meta{cfg: Config{Replicas: 1, GroupsPerNode: 1}}}
 	var v view
 	for id := uint64(1); id <= 3; id++ {

@@ -132,7 +132,7 @@ func TestWipedNodeTakesOver(t *testing.T) {
 	})
 }
 
-func TestTransientQueuesGoWithTheirNode(t *testing.T) {
+func TestTransientQueuesAreDroppedWithTheirNode(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(nil, "a", "b", "c")
 		c.awaitReady(20 * time.Second)
@@ -272,7 +272,7 @@ func (m *Meta) hasVHost(name string) (ok bool) {
 	return ok
 }
 
-func TestAClusterBeginsWithWhatItIsTold(t *testing.T) {
+func TestNewClusterUsesItsConfiguredInitialState(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.addAll(func(cfg *Config) {
 			cfg.Expect = 1

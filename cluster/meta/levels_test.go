@@ -73,7 +73,7 @@ func TestALevelIsTurnedOnOnceEveryNodeKnowsIt(t *testing.T) {
 
 // A version that does not support a level keeps running until the level is enabled. It applies neither that entry nor
 // any later one.
-func TestAnOlderBuildStopsAtTheLevel(t *testing.T) {
+func TestOlderVersionHaltsWhenTheLevelIsRaised(t *testing.T) {
 	r := &replica{state: newState()}
 	r.known = 1
 	r.register("a", 1, 2)
@@ -173,7 +173,7 @@ func TestARollingUpgradeRaisesTheLevel(t *testing.T) {
 
 // A node that was down when the level was raised returns with an older version. However it learns of the level, it
 // stops and reports the reason.
-func TestAnOlderBuildComesBackLate(t *testing.T) {
+func TestOlderVersionReturningAfterTheRaiseStops(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(knows(2), "a", "b")
 		nodes = append(nodes, c.addAll(knows(1), "c")...)
@@ -196,7 +196,7 @@ func TestAnOlderBuildComesBackLate(t *testing.T) {
 }
 
 // A cluster that forms from mixed versions waits for all expected nodes before it raises the level.
-func TestAClusterFormsOfDifferentBuilds(t *testing.T) {
+func TestClusterFormsFromMixedVersions(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.addAll(knows(2), "a", "b")
 		c.addAll(knows(1), "c")

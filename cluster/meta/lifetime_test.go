@@ -44,7 +44,7 @@ func TestVolatileExchangesSurviveARollingRestart(t *testing.T) {
 	})
 }
 
-func TestVolatileExchangesGoWithTheCluster(t *testing.T) {
+func TestVolatileExchangesAreDroppedByAFullRestart(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		missed int // nodes that do not come back

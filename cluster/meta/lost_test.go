@@ -18,7 +18,7 @@ func (n *simNode) lose(t *testing.T) {
 
 // A node that has lost its votes and acknowledged entries must not help elect a leader that lacks those entries. Once
 // the others have a majority, they demote it, resynchronize it and promote it again.
-func TestANodeThatForgotItsVotesDoesNotVoteWithWhatIsLeft(t *testing.T) {
+func TestNodeThatLostItsVotesDoesNotVoteUntilResynchronized(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.addAll(nil, "a", "b", "c")
 		c.awaitReady(20 * time.Second)
@@ -60,7 +60,7 @@ func TestANodeThatForgotItsVotesDoesNotVoteWithWhatIsLeft(t *testing.T) {
 
 // A node that has lost its metadata may resynchronize only from its own cluster, to which its messages belong. It does
 // not form a new cluster either.
-func TestANodeThatForgotItsClusterFoundsNoneAndJoinsNoOther(t *testing.T) {
+func TestNodeThatLostItsMetadataFormsAndJoinsNoOtherCluster(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		alone := func(cfg *Config) { cfg.Expect = 1 }
 		n := c.add("a", alone)
@@ -82,7 +82,7 @@ func TestANodeThatForgotItsClusterFoundsNoneAndJoinsNoOther(t *testing.T) {
 }
 
 // If such a node finds a foreign cluster first, it is refused there and still rejoins its own.
-func TestANodeThatForgotItsClusterWaitsForItsOwn(t *testing.T) {
+func TestNodeThatLostItsMetadataWaitsForItsOwnCluster(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(nil, "a", "b", "c")
 		c.awaitReady(20 * time.Second)

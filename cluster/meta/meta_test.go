@@ -37,7 +37,7 @@ func TestDeclareIsVisibleEverywhereAtOnce(t *testing.T) {
 	})
 }
 
-func TestRefusalsComeBackToTheOrigin(t *testing.T) {
+func TestCommandErrorsReachTheProposer(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.addAll(nil, "a", "b", "c")
 		c.awaitReady(20 * time.Second)
@@ -145,7 +145,7 @@ func TestManyDeclaresAtOnceShareEntries(t *testing.T) {
 }
 
 // A node that gossip considers alive but that does not respond delays only one command, by a second.
-func TestSilentNodeIsPassedOver(t *testing.T) {
+func TestUnresponsiveNodeIsSkipped(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.addAll(nil, "a", "b", "c")
 		c.awaitReady(20 * time.Second)
@@ -183,7 +183,7 @@ func TestSilentNodeIsPassedOver(t *testing.T) {
 	})
 }
 
-func TestHangingDiskEndsRun(t *testing.T) {
+func TestHangingDiskStopsRun(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.addAll(nil, "a", "b", "c")
 		c.awaitReady(20 * time.Second)

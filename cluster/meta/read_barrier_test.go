@@ -112,7 +112,7 @@ func (l slowReads) GetLog(index uint64, e *raft.Log) error {
 }
 
 // Calls of Current return even if the leader stops while it serves them.
-func TestCurrentWhileTheLeaderEnds(t *testing.T) {
+func TestCurrentReturnsWhenTheLeaderStops(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.addAll(nil, "a", "b", "c")
 		c.awaitReady(20 * time.Second)

@@ -17,7 +17,7 @@ import (
 
 // A group is recovered automatically when all its servers are forgotten and no other node has its data. If a server may
 // return or some data remains, an operator must decide.
-func TestAGroupBeginsAgainWhenNothingCanComeBack(t *testing.T) {
+func TestGroupIsRecreatedWhenNoReplicaCanReturn(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.obey(t)
 		var left atomic.Bool
@@ -80,7 +80,7 @@ func TestAGroupBeginsAgainWhenNothingCanComeBack(t *testing.T) {
 }
 
 // Duplicate recovery commands, and reports from leaders of an earlier recovery epoch, have no effect.
-func TestAGroupBeginsAgainOnce(t *testing.T) {
+func TestGroupRecoveryIsIdempotent(t *testing.T) {
 	s := newState()
 	for _, id := range []string{"a", "b", "c"} {
 		s.nodes[id] = Node{ID: id, Name: id}

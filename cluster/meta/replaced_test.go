@@ -11,7 +11,7 @@ import (
 )
 
 // If a deposed leader kept its uncommitted entries after installing a snapshot, it would replicate them when reelected.
-func TestASnapshotEndsEntriesThatWereNeverCommitted(t *testing.T) {
+func TestSnapshotDiscardsUncommittedEntries(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(func(cfg *Config) { cfg.SnapshotBytes, cfg.TrailingEntries = 2000, 5 }, "a", "b", "c")
 		c.awaitReady(20 * time.Second)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestProcessThatReturnsIsNoLongerGivenUp(t *testing.T) {
+func TestReturningProcessIsNoLongerPresumedDead(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.addAll(nil, "a", "b", "c")
 		c.awaitReady(20 * time.Second)

@@ -23,7 +23,7 @@ func (b brokenLog) StoreLogs([]*raft.Log) error {
 }
 
 // A failed or hung write stops the meta group, and therefore the process.
-func TestAFailedWriteEndsTheMetaGroup(t *testing.T) {
+func TestAFailedWriteStopsTheMetaGroup(t *testing.T) {
 	const limit = 3 * time.Second
 	for _, after := range []time.Duration{0, time.Minute} {
 		synctest.Test(t, func(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 )
 
 // The only surviving node has restarted. Without a leader, it has applied none of its log.
-func TestANodeThatWasStartedAgainGoesOnAlone(t *testing.T) {
+func TestRestartedNodeCanBeForceRecoveredAlone(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(nil, "a", "b", "c")
 		c.awaitReady(20 * time.Second)

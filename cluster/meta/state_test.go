@@ -159,7 +159,7 @@ func texts(e effects) (out []string) {
 	return append(out, fmt.Sprint(e.groups, e.permitted))
 }
 
-func TestOriginsRefuseWhatIsOver(t *testing.T) {
+func TestSessionsRejectStaleAndDuplicateCommands(t *testing.T) {
 	put := func(number uint64, name string) *pb.MetaCommand {
 		return &pb.MetaCommand{Number: number, Body: &pb.MetaCommand_PutUser{PutUser: &pb.MetaUser{Name: name}}}
 	}

@@ -56,7 +56,7 @@ func TestStoresKeepWhatIsWritten(t *testing.T) {
 }
 
 // BoltDB would silently fall back to the state before the last transaction.
-func TestADamagedDatabaseIsNotOpened(t *testing.T) {
+func TestACorruptDatabaseIsNotOpened(t *testing.T) {
 	dir := t.TempDir()
 	_, closer, err := OpenStores(dir)
 	if err != nil {
@@ -123,7 +123,7 @@ func TestStoresFindFlippedBits(t *testing.T) {
 }
 
 // Stores that replace corrupt ones do not count as existing data until resynchronization has begun.
-func TestRenewedStoresCountOnceTheyAreBeingFilled(t *testing.T) {
+func TestReplacementStoresCountOnceResyncBegins(t *testing.T) {
 	for _, tt := range []struct {
 		ledger  *pb.MetaLedger
 		renewed bool
@@ -151,7 +151,7 @@ func TestRenewedStoresCountOnceTheyAreBeingFilled(t *testing.T) {
 }
 
 // A corrupt snapshot loses nothing as long as the log reaches back to an older one.
-func TestADamagedSnapshotIsALossWhereTheLogLacksWhatItHad(t *testing.T) {
+func TestCorruptSnapshotIsALossOnlyIfTheLogCannotReplaceIt(t *testing.T) {
 	dir := t.TempDir()
 	st, closer, err := OpenStores(dir)
 	if err != nil {
@@ -188,7 +188,7 @@ func TestADamagedSnapshotIsALossWhereTheLogLacksWhatItHad(t *testing.T) {
 }
 
 // A snapshot from a leader can extend beyond the local log. The entries in the gap were never stored on this node.
-func TestALogWithAGapBelowASnapshotIsWhole(t *testing.T) {
+func TestLogWithAGapBelowASnapshotIsIntact(t *testing.T) {
 	dir := t.TempDir()
 	st, closer, err := OpenStores(dir)
 	if err != nil {

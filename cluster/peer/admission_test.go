@@ -30,7 +30,7 @@ func call(t testing.TB, from *node, to string) error {
 	return err
 }
 
-func TestStrangersAreRefusedWithOneLineOnBothSides(t *testing.T) {
+func TestRefusedPeersAreLoggedOnceOnBothSides(t *testing.T) {
 	tests := []struct {
 		name          string
 		caller, meant string
@@ -137,7 +137,7 @@ func withSecret(t testing.TB, serverID, secret string) nodeOption {
 	}
 }
 
-func TestCertificatesDecideWhoANodeIs(t *testing.T) {
+func TestCertificatesDetermineNodeIdentity(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()
 		a := startNode(t, network, "a@1", 1, withSecret(t, "a@1", "the cluster's long secret"))

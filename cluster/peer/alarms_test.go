@@ -40,7 +40,7 @@ func (h *heard) silence(serverID string) time.Duration {
 	return time.Since(h.last[serverID])
 }
 
-func TestAlarmsGoWithTheHeartbeats(t *testing.T) {
+func TestAlarmsAreSentWithHeartbeats(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()
 		h := &heard{of: make(map[string]uint32), last: make(map[string]time.Time)}

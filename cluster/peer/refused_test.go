@@ -13,7 +13,7 @@ import (
 )
 
 // Raft counts the entries of a request as stored if the response says so, whatever the error.
-func TestRequestWhoseSecondPartFailsIsNoSuccess(t *testing.T) {
+func TestSplitRequestFailsIfItsSecondPartFails(t *testing.T) {
 	for name, failed := range map[string]raft.RPCResponse{
 		"error":    {Error: errors.New("no")},
 		"no space": {Response: &raft.AppendEntriesResponse{Term: 3}},

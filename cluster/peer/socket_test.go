@@ -9,7 +9,7 @@ import (
 
 // Fast failover must recognize a connection refusal from a real kernel. The heartbeat timeout is long enough that it
 // cannot cause an election, however busy the machine is.
-func TestKilledLeaderIsSucceededAtOnceOverSockets(t *testing.T) {
+func TestKilledLeaderFailsOverImmediatelyOverSockets(t *testing.T) {
 	const patience = 20 * time.Second
 	var members []*member
 	for _, n := range loopbackNodes(t, func(id string) nodeOption { return withSecret(t, id, "the cluster's long secret") }) {

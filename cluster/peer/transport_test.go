@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-func TestKilledLeaderIsSucceededAtOnce(t *testing.T) {
+func TestKilledLeaderFailsOverImmediately(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()
 		members := cluster(t, network)
@@ -38,7 +38,7 @@ func TestKilledLeaderIsSucceededAtOnce(t *testing.T) {
 
 // If a leader restarts before any peer redials it, no dial is refused. The peers detect the restart from the identity
 // of the process that responds.
-func TestLeaderThatIsBackAtOnceIsSucceededAtOnce(t *testing.T) {
+func TestQuicklyRestartedLeaderFailsOverImmediately(t *testing.T) {
 	for name, next := range map[string]struct {
 		incarnation string
 		epoch       uint64
@@ -68,7 +68,7 @@ func TestLeaderThatIsBackAtOnceIsSucceededAtOnce(t *testing.T) {
 	}
 }
 
-func TestVanishedLeaderIsSucceededWithinThreeSeconds(t *testing.T) {
+func TestVanishedLeaderFailsOverWithinThreeSeconds(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()
 		members := cluster(t, network)
@@ -111,7 +111,7 @@ func TestReturnedNodeCatchesUpAtOnce(t *testing.T) {
 	})
 }
 
-func TestLeaseEndsBeforeAnotherLeaderCanBe(t *testing.T) {
+func TestLeaseExpiresBeforeAnotherLeaderIsElected(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()
 		members := cluster(t, network)
@@ -143,7 +143,7 @@ func TestLeaseEndsBeforeAnotherLeaderCanBe(t *testing.T) {
 	})
 }
 
-func TestHandingOverGivesUpTheLease(t *testing.T) {
+func TestLeadershipTransferRevokesTheLease(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()
 		members := cluster(t, network)
@@ -256,7 +256,7 @@ func TestLargeEntriesArriveInChunks(t *testing.T) {
 
 // While a request is in flight, Raft gets a single wakeup for all new proposals, and then sends only one request's
 // worth of entries.
-func TestEndOfABurstIsCommittedWithIt(t *testing.T) {
+func TestLastEntriesOfABurstCommitWithoutDelay(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()
 		members := cluster(t, network)

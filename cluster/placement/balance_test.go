@@ -38,7 +38,7 @@ func TestBalance(t *testing.T) {
 }
 
 // Balancing terminates. Nodes then differ by at most one replica, unless zones or preferred leaders prevent that.
-func TestBalanceEnds(t *testing.T) {
+func TestBalanceTerminates(t *testing.T) {
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		zones := 1 + rng.IntN(4)

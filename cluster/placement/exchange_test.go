@@ -34,7 +34,7 @@ func TestExchange(t *testing.T) {
 }
 
 // Swapping terminates. Each node then leads its share, as closely as the group sizes allow.
-func TestExchangesEnd(t *testing.T) {
+func TestExchangeTerminates(t *testing.T) {
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		nodes := make([]Node, 2+rng.IntN(6))

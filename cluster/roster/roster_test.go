@@ -151,7 +151,7 @@ func TestLimitsCountInTheWholeCluster(t *testing.T) {
 	refuse("a", "v", "x", "access to vhost 'v' refused for user 'x': connection limit (0) is reached")
 }
 
-func TestWhatIsAskedOfAllNodes(t *testing.T) {
+func TestQueriesReachAllNodes(t *testing.T) {
 	c := newCluster(t, "a", "b", "c")
 	ctx := context.Background()
 	a := c["a"]

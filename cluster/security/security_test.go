@@ -52,7 +52,7 @@ func TestKeysDoNotPrint(t *testing.T) {
 	}
 }
 
-func TestWithoutSecretOnlyLoopback(t *testing.T) {
+func TestOnlyLoopbackIsAllowedWithoutASecret(t *testing.T) {
 	for addr, ok := range map[string]bool{
 		"127.0.0.1:7946":        true,
 		"127.8.4.1":             true,

@@ -65,7 +65,7 @@ func nodeTLS(t testing.TB, k *Keys, id string) (server, client *tls.Config) {
 	return server, client
 }
 
-func TestNodesOfOneSecretKnowEachOther(t *testing.T) {
+func TestNodesWithTheSameSecretAuthenticateEachOther(t *testing.T) {
 	server, _ := nodeTLS(t, newKeys(t, secret), alpha)
 	_, client := nodeTLS(t, newKeys(t, secret), beta)
 	seen, serverErr, clientErr := handshake(t, server, Expect(client, alpha))
@@ -86,7 +86,7 @@ func TestNodesOfOneSecretKnowEachOther(t *testing.T) {
 	}
 }
 
-func TestAnotherNodeThanTheDialledOneIsRefused(t *testing.T) {
+func TestPeerOtherThanTheDialedNodeIsRefused(t *testing.T) {
 	k := newKeys(t, secret)
 	server, _ := nodeTLS(t, k, alpha)
 	_, client := nodeTLS(t, k, beta)
@@ -112,7 +112,7 @@ func TestAnotherSecretIsRefusedOnBothSides(t *testing.T) {
 	}
 }
 
-func TestAClientWithoutCertificateOrOfTLS12IsRefused(t *testing.T) {
+func TestClientWithoutACertificateOrWithTLS12IsRefused(t *testing.T) {
 	server, client := nodeTLS(t, newKeys(t, secret), alpha)
 	bare := client.Clone()
 	bare.GetClientCertificate = nil
@@ -214,7 +214,7 @@ func ownKeys(t testing.TB, f Files) *Keys {
 	return k
 }
 
-func TestOwnCertificatesAreKnownByNodeName(t *testing.T) {
+func TestOperatorCertificatesAreMatchedByNodeName(t *testing.T) {
 	o := newOperator(t)
 	server, _ := nodeTLS(t, ownKeys(t, o.files(t, "alpha", bothUsages...)), alpha)
 	_, client := nodeTLS(t, ownKeys(t, o.files(t, "beta", bothUsages...)), beta)
@@ -240,7 +240,7 @@ func TestOwnCertificatesAreKnownByNodeName(t *testing.T) {
 	}
 }
 
-func TestUnusableOwnCertificatesAreToldAtStart(t *testing.T) {
+func TestUnusableOperatorCertificatesFailAtStartup(t *testing.T) {
 	o, other := newOperator(t), newOperator(t)
 	good := o.files(t, "alpha", bothUsages...)
 	cases := map[string]Files{

@@ -76,7 +76,7 @@ func TestCrashLosesNamesInOrder(t *testing.T) {
 	}
 }
 
-func TestRenameSurvivesItsFolderSync(t *testing.T) {
+func TestRenameIsDurableAfterSyncDir(t *testing.T) {
 	d := New(1)
 	f, err := d.Create("a/x")
 	must(t, err)

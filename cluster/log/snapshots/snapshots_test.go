@@ -82,7 +82,7 @@ func TestList(t *testing.T) {
 	}
 }
 
-func TestOpenTellsDamageFromWhatPasses(t *testing.T) {
+func TestOpenDistinguishesCorruptionFromTransientErrors(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		do      func(t *testing.T, state string)

@@ -132,7 +132,7 @@ func TestNewerFormatIsRefused(t *testing.T) {
 }
 
 // A flipped bit or a truncated file is either detected or harmless.
-func TestDamageIsFound(t *testing.T) {
+func TestCorruptionIsFound(t *testing.T) {
 	folder := t.TempDir()
 	path := filepath.Join(folder, "stable.db")
 	s := open(t, path)
@@ -185,7 +185,7 @@ func TestDamageIsFound(t *testing.T) {
 	}
 }
 
-func TestHangingWriteEndsTheStore(t *testing.T) {
+func TestHangingWriteStopsTheStore(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "stable.db")
 	synctest.Test(t, func(t *testing.T) {
 		s := open(t, path)
@@ -208,7 +208,7 @@ func TestHangingWriteEndsTheStore(t *testing.T) {
 	})
 }
 
-func TestFailedWriteEndsTheStore(t *testing.T) {
+func TestFailedWriteStopsTheStore(t *testing.T) {
 	s := open(t, filepath.Join(t.TempDir(), "stable.db"))
 	if err := s.Group(1).Set([]byte("x"), []byte("1")); err != nil {
 		t.Fatal(err)
@@ -227,7 +227,7 @@ func TestFailedWriteEndsTheStore(t *testing.T) {
 	}
 }
 
-func TestRaftBootsOnIt(t *testing.T) {
+func TestRaftStartsOnTheStore(t *testing.T) {
 	s := open(t, filepath.Join(t.TempDir(), "stable.db"))
 	defer s.Close()
 	logs, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()

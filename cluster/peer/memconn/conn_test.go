@@ -95,7 +95,7 @@ func TestKilledHostResetsAndRefuses(t *testing.T) {
 	})
 }
 
-func TestVanishedHostSaysNothing(t *testing.T) {
+func TestVanishedHostIsSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New()
 		near, far := connect(t, n)

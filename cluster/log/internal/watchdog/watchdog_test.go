@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestOnlyOneLongOperationIsAStall(t *testing.T) {
+func TestOnlyASingleLongOperationCountsAsAStall(t *testing.T) {
 	var p Pulse
 	w := On(&p)
 	stalled := func(n int) (any bool) {
