@@ -16,3 +16,10 @@ const NoTracer = spec.NoTracer
 //
 // Deprecated: Use [Dialer].
 type Door = Dialer
+
+// Caller identifies the sender of a request.
+//
+// Deprecated: No function of this package takes or returns a Caller.
+type Caller struct {
+	From string // the client's address
+}

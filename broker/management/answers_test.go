@@ -14,6 +14,9 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth/oauth2"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/transfer"
+	"github.com/warrenmq/warren/broker/management/internal/watch"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/queue"
 )
@@ -25,7 +28,7 @@ var rewrite = flag.Bool("update", false, "write the answers of today into testda
 const recordedAnswers = "testdata/answers.json"
 
 // unrecorded are the routes whose answer goes on for ever, or has a test of its own.
-var unrecorded = []string{eventsPath, backupPath, restoreMessagesPath, "/api/warren/openapi.json", "/api/config/effective"}
+var unrecorded = []string{watch.Path, backupPath, transfer.RestoreMessagesPath, "/api/warren/openapi.json", "/api/config/effective"}
 
 // refusing are the routes that refuse their example.
 var refusing = []string{
@@ -40,8 +43,8 @@ type recordedAnswer struct {
 	Body json.RawMessage `json:"body"`
 }
 
-// inhabited is a world that has one of everything.
-func inhabited(t *testing.T) *world {
+// populatedWorld is a world that has one of everything.
+func populatedWorld(t *testing.T) *world {
 	w := newWorld(t)
 	w.clients = []Connection{{Name: "c1", VHost: "/", User: "u", Node: "n1", ClientProperties: map[string]any{}}}
 	w.channels = []Channel{{Name: "c1 (1)", VHost: "/", User: "u", Node: "n1", MessageStats: statsMap{}}}
@@ -56,6 +59,7 @@ func inhabited(t *testing.T) *world {
 		Server: "warren", ClientID: "page", Provider: "https://idp", Client: provider(func(*http.Request) {}),
 	})}}
 	w.server.cfg.Workers = w.idleSupervisor()
+	w.rewire()
 	w.enableBackups()
 	declare(t, w, "led")
 	w.retain("status", "online")
@@ -84,64 +88,64 @@ func inhabited(t *testing.T) *world {
 var variable = regexp.MustCompile(`{(\w+)}`)
 
 // example is a path of a route that leads to something that inhabited has.
-func (r route) example() string {
+func examplePath(r api.Endpoint) string {
 	values := map[string]string{
 		"vhost": "%2F", "user": "u", "queue": "q1", "exchange": "x", "source": "x", "destination": "q1", "props": "k", "node": "n1", "group": "1",
 		"component": "shovel", "within": "1", "unit": "weeks", "port": "5672", "protocols": "amqp", "password": "x", "pattern": ".*", "name": "p", "filter": "rabbit",
 		"topic": "status", "client_id": "device", "message_id": "m", "number": "3", "kind": "shovel", "id": exampleLinkID,
 	}
 	switch {
-	case r.pattern == "/api/warren/audit":
-		return r.pattern + "?text=exchange.created" // others have other details
-	case strings.HasPrefix(r.pattern, "/api/connections/"):
+	case r.Pattern == "/api/warren/audit":
+		return r.Pattern + "?text=exchange.created" // others have other details
+	case strings.HasPrefix(r.Pattern, "/api/connections/"):
 		values["name"] = "c1"
-	case strings.HasPrefix(r.pattern, "/api/channels/"):
+	case strings.HasPrefix(r.Pattern, "/api/channels/"):
 		values["name"] = "c1%20(1)"
-	case r.method == http.MethodDelete && r.pattern == "/api/warren/nodes/{node}":
+	case r.Method == http.MethodDelete && r.Pattern == "/api/warren/nodes/{node}":
 		return "/api/warren/nodes/n2?force=true" // which does not run
-	case strings.HasPrefix(r.pattern, "/api/queues/quorum/"):
+	case strings.HasPrefix(r.Pattern, "/api/queues/quorum/"):
 		values["queue"] = "led"
-	case strings.HasSuffix(r.pattern, "/{exchange}/publish"):
+	case strings.HasSuffix(r.Pattern, "/{exchange}/publish"):
 		values["exchange"] = "amq.default"
-	case strings.HasPrefix(r.pattern, "/api/vhost-limits/"):
+	case strings.HasPrefix(r.Pattern, "/api/vhost-limits/"):
 		values["name"] = "max-queues"
-	case strings.HasPrefix(r.pattern, "/api/user-limits/"):
+	case strings.HasPrefix(r.Pattern, "/api/user-limits/"):
 		values["name"] = "max-channels"
-	case strings.HasPrefix(r.pattern, "/api/feature-flags/"):
+	case strings.HasPrefix(r.Pattern, "/api/feature-flags/"):
 		values["name"] = "stream_queue"
-	case strings.HasPrefix(r.pattern, "/api/warren/exchanges/"), strings.Contains(r.pattern, "/{exchange}/scheduled"):
+	case strings.HasPrefix(r.Pattern, "/api/warren/exchanges/"), strings.Contains(r.Pattern, "/{exchange}/scheduled"):
 		values["exchange"] = "delayed"
-	case strings.Contains(r.pattern, "/e/{source}/e/"):
+	case strings.Contains(r.Pattern, "/e/{source}/e/"):
 		values["destination"] = "x"
 	}
-	return variable.ReplaceAllStringFunc(r.pattern, func(name string) string { return values[strings.Trim(name, "{}")] })
+	return variable.ReplaceAllStringFunc(r.Pattern, func(name string) string { return values[strings.Trim(name, "{}")] })
 }
 
 func TestAnswersKeepTheirShape(t *testing.T) {
-	w := inhabited(t)
+	w := populatedWorld(t)
 	recorded := make(map[string]recordedAnswer)
 	if err := json.Unmarshal(read(t, strings.TrimPrefix(recordedAnswers, "testdata/")), &recorded); err != nil && !*rewrite {
 		t.Fatal(err)
 	}
 	now := make(map[string]recordedAnswer)
-	for _, r := range w.server.served {
-		if r.method != http.MethodGet || slices.Contains(unrecorded, r.pattern) {
+	for _, r := range w.server.gate.Endpoints() {
+		if r.Method != http.MethodGet || slices.Contains(unrecorded, r.Pattern) {
 			continue
 		}
-		a := recordedAnswer{Path: r.example()}
+		a := recordedAnswer{Path: examplePath(r)}
 		var body string
 		a.Code, body = w.do("GET " + a.Path)
 		a.Body = shortened(t, body)
-		now[r.pattern] = a
-		if (a.Code != http.StatusOK && !slices.Contains(refusing, "GET "+r.pattern)) || a.Body == nil {
+		now[r.Pattern] = a
+		if (a.Code != http.StatusOK && !slices.Contains(refusing, "GET "+r.Pattern)) || a.Body == nil {
 			t.Errorf("%s: %d %s: the route has no example that it answers", a.Path, a.Code, body)
 			continue
 		}
-		was, there := recorded[r.pattern]
+		was, there := recorded[r.Pattern]
 		switch {
 		case *rewrite:
 		case !there:
-			t.Errorf("%s: %s has no answer of it: go test -update", r.pattern, recordedAnswers)
+			t.Errorf("%s: %s has no answer of it: go test -update", r.Pattern, recordedAnswers)
 		case was.Code != a.Code || !reflect.DeepEqual(shapeOf(t, was.Body), shapeOf(t, a.Body)):
 			t.Errorf("%s: %d %s\nwas %d %s", a.Path, a.Code, body, was.Code, was.Body)
 		}

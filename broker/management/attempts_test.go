@@ -46,6 +46,7 @@ func TestOnlyAFailedLoginHasAPenalty(t *testing.T) {
 	w.addUser("m", "management")
 	penalties := 0
 	w.server.cfg.Penalty = func(http.ResponseWriter, *http.Request) { penalties++ }
+	w.rewire()
 	for _, c := range []struct {
 		user, request string
 		want          int
@@ -61,14 +62,14 @@ func TestOnlyAFailedLoginHasAPenalty(t *testing.T) {
 // What a node of another version may ask about changes nothing.
 func TestOnlyTheWishForItLetsCountingBeginAnew(t *testing.T) {
 	w := newWorld(t)
-	w.server.cfg.Attempts.Count(httpProtocol, nil, "anna", true)
-	if list := w.server.ownAttempts("something else"); list != nil {
+	w.server.cfg.Attempts.Count("http", nil, "anna", true)
+	if list := w.server.attempts.Local("something else"); list != nil {
 		t.Errorf("%q", list)
 	}
 	if n := len(w.server.cfg.Attempts.Protocols()); n != 1 {
 		t.Errorf("%d protocols are counted, want 1", n)
 	}
-	w.server.ownAttempts(nodequery.ResetAttempts)
+	w.server.attempts.Local(nodequery.ResetAttempts)
 	if len(w.server.cfg.Attempts.Protocols()) != 0 {
 		t.Error("the attempts are still there")
 	}
@@ -77,6 +78,7 @@ func TestOnlyTheWishForItLetsCountingBeginAnew(t *testing.T) {
 func TestNewPasswordsFollowTheRule(t *testing.T) {
 	w := newWorld(t)
 	w.server.cfg.Passwords = auth.PasswordRule{By: auth.MinPasswordLength, MinLength: 5}
+	w.rewire()
 	const refused = `{"error":"bad_request","reason":"credential_validation_failed","detail":"minimum required password length is 5"}`
 	w.steps([]step{
 		{`PUT /api/users/a {"password":"abcd","tags":""}`, 400, refused},

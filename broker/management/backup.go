@@ -12,35 +12,40 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/management/internal/mqtt"
+	"github.com/warrenmq/warren/broker/management/internal/transfer"
 	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/broker/topology"
 )
+
+// backupAPI serves backups.
+type backupAPI struct {
+	defs      api.Catalog
+	audit     *auditlog.Log
+	mqttStore mqttstate.Store
+	capture   CaptureFunc
+	cut       CutFunc
+	restore   *restore.Service
+	now       func() time.Time
+	version   string
+	timeout   time.Duration
+	exporter  *transfer.Export
+}
+
+func (s *backupAPI) routes() []api.Route {
+	return []api.Route{
+		{Match: "GET " + backupPath, Tag: api.Administrator, Handler: s.getBackup, Query: "vhost queue", Response: "", Media: backup.ContentType},
+	}
+}
 
 const (
 	backupPath = "/api/warren/backup"
 	// backupStall is how long a client may leave a block unread. The cluster cannot free disk space meanwhile.
 	backupStall = 2 * time.Minute
 )
-
-// CaptureFunc captures replicated queues with everything that was confirmed before the call. The Capture is usable
-// until ctx ends.
-type CaptureFunc func(ctx context.Context, queues []*topology.Queue) (Capture, error)
-
-// CutFunc is like CaptureFunc, but captures all queues at one instant, which lies within its last call of view.
-// expected are the queues as known before the call.
-type CutFunc func(ctx context.Context, expected []*topology.Queue, view ViewFunc) (Capture, error)
-
-// ViewFunc reads the current definitions, and returns the queues to capture. Clients wait while it runs.
-type ViewFunc func(ctx context.Context) ([]*topology.Queue, error)
-
-// Capture is a point-in-time copy of queues.
-type Capture interface {
-	// Size returns the number of messages and the approximate size of their bodies.
-	Size() (messages, bytes uint64)
-	// Read emits a section for each queue. A queue that was not captured is empty.
-	Read(queues []*topology.Queue, emit func(backup.Record) error) error
-	Close()
-}
 
 // backupScope selects the messages of a backup. An empty field selects all.
 type backupScope struct{ vhost, queue string }
@@ -105,41 +110,38 @@ func backupScopeOf(r *http.Request) (scope backupScope, reason string) {
 	return scope, ""
 }
 
-func (s *Server) getBackup(w http.ResponseWriter, r *http.Request, _ params) {
+func (s *backupAPI) getBackup(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	scope, reason := backupScopeOf(r)
 	switch {
-	case callerOf(r.Context()).watching: // it would keep the whole response in memory
-		badRequest(w, "an event stream cannot watch a backup")
-		return
+	case api.CallerOf(r.Context()).Watching: // it would keep the whole response in memory
+		return api.BadRequest("an event stream cannot watch a backup")
 	case reason != "":
-		badRequest(w, reason)
-		return
-	case s.cfg.Capture == nil:
-		reply(w, http.StatusNotImplemented, problem{"not_implemented", "this server has no replicated queues to back up"})
-		return
+		return api.BadRequest(reason)
+	case s.capture == nil:
+		return api.NewError(http.StatusNotImplemented, "not_implemented", "this server has no replicated queues to back up")
 	case r.Method == http.MethodHead:
 		w.Header().Set("Content-Type", backup.ContentType)
-		return
+		return nil
 	}
 	out := backupResponse{w, http.NewResponseController(w)}
 	out.setDeadline(time.Time{})
 	b, err := s.startBackup(r.Context(), scope)
 	out.setDeadline(time.Now().Add(backupStall))
 	if err != nil {
-		failed(w, err)
-		return
+		return err
 	}
 	defer b.capture.Close()
 	id := fmt.Sprintf("%x", b.header.ID)
-	s.audit(r, "backup.started", "id", id, "vhost", scope.vhost, "queue", scope.queue)
+	s.audit.Record(r, "backup.started", "id", id, "vhost", scope.vhost, "queue", scope.queue)
 	w.Header().Set("Content-Type", backup.ContentType)
 	totals, err := s.writeBackup(out, b, scope)
 	if err != nil {
-		s.audit(r, "backup.failed", "id", id, "error", err.Error())
+		s.audit.Record(r, "backup.failed", "id", id, "error", err.Error())
 		out.breakOff()
-		return
+		return nil
 	}
-	s.audit(r, "backup.completed", "id", id, "queues", totals.Queues, "messages", totals.Messages, "body_bytes", totals.BodyBytes)
+	s.audit.Record(r, "backup.completed", "id", id, "queues", totals.Queues, "messages", totals.Messages, "body_bytes", totals.BodyBytes)
+	return nil
 }
 
 // startedBackup is a backup that is captured but not written yet.
@@ -151,39 +153,39 @@ type startedBackup struct {
 }
 
 // startBackup captures the queues and the definitions.
-func (s *Server) startBackup(ctx context.Context, scope backupScope) (*startedBackup, error) {
-	b := &startedBackup{header: backup.Header{Created: s.cfg.Core.Clock.Now(), WarrenVersion: s.cfg.Version, VHost: scope.vhost, Queue: scope.queue}}
+func (s *backupAPI) startBackup(ctx context.Context, scope backupScope) (*startedBackup, error) {
+	b := &startedBackup{header: backup.Header{Created: s.now(), WarrenVersion: s.version, VHost: scope.vhost, Queue: scope.queue}}
 	rand.Read(b.header.ID[:]) // never fails
 	list := func(t *topology.Topology) { b.backupContents, b.header.Level = scope.contents(t), t.Level() }
 	err := s.awaitDefinitions(ctx)
 	if err != nil {
 		return nil, err
 	}
-	s.cfg.Definitions.View(list)
+	s.defs.View(list)
 	if err := scope.check(b.backupContents); err != nil {
 		return nil, err
 	}
-	var d definitionsJSON
-	paused := scope.pauses(&s.cfg)
+	var d transfer.DefinitionsJSON
+	paused := s.pauses(scope)
 	if !paused { // view then follows the capture, which is too late
-		b.progress = readBackupProgress(&s.cfg, b, scope)
+		b.progress = s.readProgress(b, scope)
 	}
 	view := func(ctx context.Context) ([]*topology.Queue, error) {
 		if err := s.awaitDefinitions(ctx); err != nil {
 			return nil, err
 		}
-		d = s.clusterDefinitions(ctx, list)
+		d = s.exporter.ClusterDefinitions(ctx, list)
 		if paused {
-			b.progress = readBackupProgress(&s.cfg, b, scope)
+			b.progress = s.readProgress(b, scope)
 		}
 		return b.queues, nil
 	}
-	b.capture, err = scope.cutFunc(&s.cfg)(ctx, b.queues, view)
+	b.capture, err = s.cutFunc(scope)(ctx, b.queues, view)
 	if err != nil {
 		return nil, err
 	}
 	b.header.Cluster = d.ClusterName
-	b.header.Definitions, err = json.Marshal(d.exact())
+	b.header.Definitions, err = json.Marshal(d.Exact())
 	if err == nil {
 		err = scope.check(b.backupContents)
 	}
@@ -195,16 +197,16 @@ func (s *Server) startBackup(ctx context.Context, scope backupScope) (*startedBa
 	return b, nil
 }
 
-func (scope backupScope) pauses(cfg *Config) bool { return scope.queue == "" && cfg.Cut != nil }
+func (s *backupAPI) pauses(scope backupScope) bool { return scope.queue == "" && s.cut != nil }
 
 // cutFunc returns how to capture a scope. A single queue needs no pause. The definitions then follow the capture, so
 // that a queue that is deleted meanwhile is absent, rather than defined and empty.
-func (scope backupScope) cutFunc(cfg *Config) CutFunc {
-	if scope.pauses(cfg) {
-		return cfg.Cut
+func (s *backupAPI) cutFunc(scope backupScope) CutFunc {
+	if s.pauses(scope) {
+		return s.cut
 	}
 	return func(ctx context.Context, queues []*topology.Queue, view ViewFunc) (Capture, error) {
-		c, err := cfg.Capture(ctx, queues)
+		c, err := s.capture(ctx, queues)
 		if err != nil {
 			return nil, err
 		}
@@ -216,17 +218,17 @@ func (scope backupScope) cutFunc(cfg *Config) CutFunc {
 	}
 }
 
-func (s *Server) awaitDefinitions(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
+func (s *backupAPI) awaitDefinitions(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	if err := s.cfg.Definitions.Current(ctx); err != nil {
+	if err := s.defs.Current(ctx); err != nil {
 		return fmt.Errorf("cannot read the current definitions for a backup: %w", err)
 	}
 	return nil
 }
 
 // writeBackup ends the file with the reason if it cannot complete it.
-func (s *Server) writeBackup(out backupResponse, b *startedBackup, scope backupScope) (backup.Totals, error) {
+func (s *backupAPI) writeBackup(out backupResponse, b *startedBackup, scope backupScope) (backup.Totals, error) {
 	w, err := backup.NewWriterVersion(out, b.header, b.progress.format)
 	if err != nil {
 		return backup.Totals{}, err
@@ -238,7 +240,7 @@ func (s *Server) writeBackup(out backupResponse, b *startedBackup, scope backupS
 	return w.Totals(), w.Close()
 }
 
-func (s *Server) writeRecords(w *backup.Writer, b *startedBackup, scope backupScope) error {
+func (s *backupAPI) writeRecords(w *backup.Writer, b *startedBackup, scope backupScope) error {
 	for _, o := range b.omitted {
 		if err := w.Write(o); err != nil {
 			return err
@@ -250,9 +252,9 @@ func (s *Server) writeRecords(w *backup.Writer, b *startedBackup, scope backupSc
 		}
 	}
 	b.progress.matchQueues(b.queues)
-	if store := s.cfg.MQTT.Store; store != nil {
+	if store := s.mqttStore; store != nil {
 		for _, vhost := range b.vhosts {
-			if err := writeMQTTState(w, store, &b.progress, vhost, scope.queue, s.cfg.Core.Clock.Now()); err != nil {
+			if err := writeMQTTState(w, store, &b.progress, vhost, scope.queue, s.now()); err != nil {
 				return err
 			}
 		}
@@ -268,7 +270,7 @@ func writeMQTTState(w *backup.Writer, store mqttstate.Store, progress *backupPro
 		store.Read(func(state *mqttstate.State) {
 			more = false
 			for s := range state.Sessions(from) {
-				if more = len(sessions) == sessionsPerLock; more {
+				if more = len(sessions) == mqtt.SessionsPerLock; more {
 					from = s.Key
 					return
 				}

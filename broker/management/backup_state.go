@@ -22,16 +22,16 @@ type sessionProgress struct {
 	exchanges *mqttstate.Exchanges
 }
 
-func readBackupProgress(cfg *Config, b *startedBackup, scope backupScope) (p backupProgress) {
+func (s *backupAPI) readProgress(b *startedBackup, scope backupScope) (p backupProgress) {
 	p.format = backup.VersionFor(b.header.Level)
 	if p.format < backup.Version2 {
 		return p
 	}
-	if cfg.Restore != nil && cfg.Restore.Links != nil && scope.queue == "" {
-		p.checkpoints = cfg.Restore.Links.Checkpoints(scope.vhost)
+	if s.restore != nil && s.restore.Links != nil && scope.queue == "" {
+		p.checkpoints = s.restore.Links.Checkpoints(scope.vhost)
 	}
 	p.exchangeNames = make(map[uint64]string)
-	cfg.Definitions.View(func(t *topology.Topology) {
+	s.defs.View(func(t *topology.Topology) {
 		for _, vhost := range b.vhosts {
 			for _, x := range t.Exchanges(vhost) {
 				if x.Deduplication().Enabled() {
@@ -40,8 +40,8 @@ func readBackupProgress(cfg *Config, b *startedBackup, scope backupScope) (p bac
 			}
 		}
 	})
-	if cfg.MQTT.Store != nil {
-		p.readSessions(cfg.MQTT.Store, b.vhosts)
+	if s.mqttStore != nil {
+		p.readSessions(s.mqttStore, b.vhosts)
 	}
 	return p
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/management/internal/transfer"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/broker/topology"
@@ -50,11 +51,12 @@ func (emptyQueues) Restore(_ context.Context, _ queue.ID, next func() ([]byte, e
 func (w *world) enableBackups() {
 	w.server.cfg.Capture = func(context.Context, []*topology.Queue) (Capture, error) { return emptyQueues{}, nil }
 	w.server.cfg.Restore = &restore.Service{Definitions: w, Queues: w, Groups: emptyQueues{}, Alarms: emptyQueues{}}
+	w.rewire()
 }
 
 // These two routes carry a backup file, so the recorded JSON answers do not cover them.
 func TestTheBackupRouteWritesWhatTheRestoreRouteReads(t *testing.T) {
-	w := inhabited(t)
+	w := populatedWorld(t)
 	file := httptest.NewRecorder()
 	w.server.Operator().ServeHTTP(file, httptest.NewRequest(http.MethodGet, backupPath+"?vhost=%2F&queue=led", nil))
 	if got := file.Header().Get("Content-Type"); file.Code != http.StatusOK || got != backup.ContentType {
@@ -64,14 +66,14 @@ func TestTheBackupRouteWritesWhatTheRestoreRouteReads(t *testing.T) {
 	if summary, err := backup.Verify(strings.NewReader(whole)); err != nil || len(summary.Queues) != 1 || summary.Queues[0].Name != "led" {
 		t.Fatalf("verify: %+v, %v", summary, err)
 	}
-	before := len(w.server.changes.all())
-	if c := w.ask(http.MethodPost, restoreMessagesPath, whole); c.Code != http.StatusOK || !strings.Contains(lines([]change{{Body: c.Body}}), "name:led") {
+	before := len(w.server.audit.Lines())
+	if c := w.ask(http.MethodPost, transfer.RestoreMessagesPath, whole); c.Code != http.StatusOK || !strings.Contains(lines([]change{{Body: c.Body}}), "name:led") {
 		t.Errorf("restore: %d %v", c.Code, c.Body)
 	}
-	if len(w.server.changes.all()) == before {
+	if len(w.server.audit.Lines()) == before {
 		t.Error("the restore is not in the audit log")
 	}
-	if c := w.ask(http.MethodPost, restoreMessagesPath, whole[:len(whole)-1]); c.Code != http.StatusBadRequest {
+	if c := w.ask(http.MethodPost, transfer.RestoreMessagesPath, whole[:len(whole)-1]); c.Code != http.StatusBadRequest {
 		t.Errorf("restore of a truncated file: %d %v", c.Code, c.Body)
 	}
 	w.steps([]step{{"GET " + backupPath + "?queue=led", 400, "requires the vhost"}, {"GET " + backupPath + "?vhost=nowhere", 404, "does not exist"}})

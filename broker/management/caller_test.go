@@ -50,8 +50,8 @@ func TestWhoDoesNotSayWhoItIsIsRefused(t *testing.T) {
 		code                int
 		realm, body         string
 	}{
-		{"no credentials", "", "GET /api/overview", 401, realm, ""},
-		{"an unknown user", "x", "GET /api/overview", 401, realm, `{"error":"not_authorized","reason":"Login failed"}`},
+		{"no credentials", "", "GET /api/overview", 401, basicChallenge, ""},
+		{"an unknown user", "x", "GET /api/overview", 401, basicChallenge, `{"error":"not_authorized","reason":"Login failed"}`},
 		{"no tag", "none", "GET /api/overview", 401, "", `{"error":"not_authorised","reason":"Not management user"}`},
 		{"another right", "m", "GET /api/users", 401, "", `{"error":"not_authorised","reason":"Not administrator user"}`},
 		{"the right one", "m", "GET /api/vhosts", 200, "", `[]`},
@@ -89,13 +89,14 @@ func TestAGuestFromElsewhereIsToldWhyItIsRefused(t *testing.T) {
 		User: w.User, VHost: func(string) bool { return true }, LoopbackUsers: auth.DefaultLoopbackUsers(),
 		Permission: func(string, string) (auth.Permission, bool) { return auth.Permission{}, false },
 	})
+	w.rewire()
 	for _, c := range []struct {
 		from, password, realm string
 		code                  int
 		body                  string
 	}{
 		{"192.0.2.1:1234", "guest", "", 401, `{"error":"not_authorised","reason":"User can only log in via localhost"}`},
-		{"192.0.2.1:1234", "other", realm, 401, `{"error":"not_authorized","reason":"Login failed"}`},
+		{"192.0.2.1:1234", "other", basicChallenge, 401, `{"error":"not_authorized","reason":"Login failed"}`},
 		{"127.0.0.1:1234", "guest", "", 200, `{"name":"guest","tags":["administrator"]}`},
 	} {
 		r := httptest.NewRequest(http.MethodGet, "/api/whoami", nil)

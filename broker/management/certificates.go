@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/tlsfiles"
 )
 
@@ -33,35 +34,32 @@ type expiring struct {
 }
 
 // certificates is /api/health/checks/certificate-expiration/{within}/{unit}: of the node's TLS listeners.
-func (s *Server) certificates(w http.ResponseWriter, _ *http.Request, p params) {
+func (s *healthAPI) certificates(w http.ResponseWriter, _ *http.Request, p api.Params) error {
 	unit, known := units[strings.ToLower(p["unit"])]
 	if !known {
-		badRequest(w, "Time unit not recognised. Supported units: days, weeks, months, years.")
-		return
+		return api.BadRequest("Time unit not recognised. Supported units: days, weeks, months, years.")
 	}
 	within, err := strconv.ParseInt(p["within"], 10, 64)
 	if err != nil || within < 0 || within > int64(math.MaxInt64/unit) {
-		badRequest(w, "Invalid expiration value.")
-		return
+		return api.BadRequest("Invalid expiration value.")
 	}
 	until := time.Now().Add(time.Duration(within) * unit)
 	list := []expiring{}
-	for _, l := range s.cfg.Health().Listeners {
-		cert, ca := endsBefore(l.CertFile, until), endsBefore(l.CACertFile, until)
+	for _, l := range s.health().Listeners {
+		cert, ca := expiriesBefore(l.CertFile, until), expiriesBefore(l.CACertFile, until)
 		if len(cert)+len(ca) > 0 {
 			list = append(list, expiring{l.Node, l.Protocol, l.IPAddress, l.Port, l.CertFile, l.CACertFile, cert, ca})
 		}
 	}
 	if len(list) > 0 {
-		unhealthy(w, "Certificates expiring", map[string]any{"expired": list})
-		return
+		return unhealthy("Certificates expiring", map[string]any{"expired": list})
 	}
-	healthy(w)
+	return healthy(w)
 }
 
-// endsBefore says when the certificates of a file end that do so before a time, and what is
+// expiriesBefore says when the certificates of a file end that do so before a time, and what is
 // wrong with those that nobody can use now.
-func endsBefore(file string, until time.Time) []string {
+func expiriesBefore(file string, until time.Time) []string {
 	found := []string{}
 	if file == "" {
 		return found

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -76,10 +77,10 @@ var silent = []string{
 }
 
 // order is what a route is told to do, as the longest beginning of it in orders says.
-func (r route) order() (body string) {
+func exampleBody(r api.Endpoint) (body string) {
 	longest := 0
 	for beginning, order := range orders {
-		if strings.HasPrefix(r.method+" "+r.pattern, beginning) && len(beginning) > longest {
+		if strings.HasPrefix(r.Method+" "+r.Pattern, beginning) && len(beginning) > longest {
 			longest, body = len(beginning), order
 		}
 	}
@@ -110,21 +111,22 @@ func (w *world) ask(method, path, body string) change {
 }
 
 // changes are what a route is asked, in a world of its own.
-func (r route) changes(t *testing.T) (all []change) {
-	w := inhabited(t)
-	if strings.HasSuffix(r.pattern, "/publish") || strings.HasSuffix(r.pattern, "/get") {
+func changesOf(t *testing.T, r api.Endpoint) (all []change) {
+	w := populatedWorld(t)
+	if strings.HasSuffix(r.Pattern, "/publish") || strings.HasSuffix(r.Pattern, "/get") {
 		messages, b := withBroker(t)
 		w.server.cfg.Dialer = messages.server.cfg.Dialer
+		w.rewire()
 		if _, err := b.Apply(t.Context(), topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "q1", Durable: true}}); err != nil {
 			t.Fatal(err)
 		}
 		w.ask(http.MethodPost, "/api/exchanges/%2F/amq.default/publish", orders["POST /api/exchanges/"])
 	}
-	if strings.HasPrefix(r.pattern, "/api/federation-") {
+	if strings.HasPrefix(r.Pattern, "/api/federation-") {
 		w.federate()
 	}
-	path, body := r.example(), r.order()
-	if r.method == http.MethodPut { // what is there already is made anew
+	path, body := examplePath(r), exampleBody(r)
+	if r.Method == http.MethodPut { // what is there already is made anew
 		w.ask(http.MethodDelete, path, "")
 	}
 	if queue, ok := strings.CutSuffix(path, "/resume"); ok {
@@ -134,15 +136,15 @@ func (r route) changes(t *testing.T) (all []change) {
 	if body != "" {
 		bodies = append(bodies, "{", "{}")
 	}
-	before := len(w.server.changes.all())
+	before := len(w.server.audit.Lines())
 	for i, body := range bodies {
-		all = append(all, w.ask(r.method, path, body))
-		if audited := len(w.server.changes.all()) > before; i == 0 && audited == slices.Contains(silent, r.method+" "+r.pattern) {
+		all = append(all, w.ask(r.Method, path, body))
+		if audited := len(w.server.audit.Lines()) > before; i == 0 && audited == slices.Contains(silent, r.Method+" "+r.Pattern) {
 			t.Errorf("%s: a line in the audit: %v", all[0].Request, audited)
 		}
 	}
-	if strings.Contains(r.pattern, "{") {
-		all = append(all, w.ask(r.method, variable.ReplaceAllString(r.pattern, "nowhere"), body))
+	if strings.Contains(r.Pattern, "{") {
+		all = append(all, w.ask(r.Method, variable.ReplaceAllString(r.Pattern, "nowhere"), body))
 	}
 	return all
 }
@@ -162,12 +164,12 @@ func TestChangesAreAnsweredAsEver(t *testing.T) {
 		t.Fatal(err)
 	}
 	now := make(map[string][]change)
-	for _, r := range newWorld(t).server.served {
-		if r.method == http.MethodGet || slices.Contains(unrecorded, r.pattern) {
+	for _, r := range newWorld(t).server.gate.Endpoints() {
+		if r.Method == http.MethodGet || slices.Contains(unrecorded, r.Pattern) {
 			continue
 		}
-		name := r.method + " " + r.pattern
-		now[name] = r.changes(t)
+		name := r.Method + " " + r.Pattern
+		now[name] = changesOf(t, r)
 		if done := now[name][0]; done.Code >= 300 && !slices.Contains(refusing, name) {
 			t.Errorf("%s: %d %v: the route has no example that it follows", done.Request, done.Code, done.Body)
 		}

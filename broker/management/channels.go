@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/stats"
 )
@@ -73,8 +74,8 @@ func DescribeChannel(node string, i *core.ChannelInfo, second int64, r *stats.Ra
 }
 
 // channels are those of a connection, or of all (""), by connection and number.
-func (s *Server) channels(ctx context.Context, connection string, asked stats.Ranges) []Channel {
-	list := nodequery.Collect[Channel](ctx, s.nodeClient(), nodequery.Request{Kind: nodequery.Channels, Name: connection, Ranges: asked})
+func (s *clientAPI) channels(ctx context.Context, connection string, asked stats.Ranges) []Channel {
+	list := nodequery.Collect[Channel](ctx, s.peers, nodequery.Request{Kind: nodequery.Channels, Name: connection, Ranges: asked})
 	slices.SortFunc(list, func(a, b Channel) int {
 		return cmp.Or(cmp.Compare(a.ConnectionDetails.Name, b.ConnectionDetails.Name), cmp.Compare(a.Number, b.Number))
 	})
@@ -82,50 +83,50 @@ func (s *Server) channels(ctx context.Context, connection string, asked stats.Ra
 }
 
 // listChannels lists all channels, or those of the vhost that the path names.
-func (s *Server) listChannels(w http.ResponseWriter, r *http.Request, p params) {
-	asked, ok := s.rangesOfList(w, r, p)
-	if !ok {
-		return
+func (s *clientAPI) listChannels(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	asked, err := ranges(r)
+	if err != nil {
+		return err
 	}
 	vhost, one := p["vhost"]
-	caller := callerOf(r.Context())
-	replyList(w, r, slices.DeleteFunc(s.channels(r.Context(), "", asked), func(c Channel) bool {
-		return !caller.sees(c.User) || (one && c.VHost != vhost)
+	caller := api.CallerOf(r.Context())
+	return api.ReplyList(w, r, slices.DeleteFunc(s.channels(r.Context(), "", asked), func(c Channel) bool {
+		return !caller.CanSeeUser(c.User) || (one && c.VHost != vhost)
 	}))
 }
 
-func (s *Server) connectionChannels(w http.ResponseWriter, r *http.Request, p params) {
-	c, ok := s.findConnection(w, r, p)
-	if !ok {
-		return
+func (s *clientAPI) connectionChannels(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	c, err := s.findConnection(r, p)
+	if err != nil {
+		return err
 	}
-	if asked, ok := ranges(w, r); ok {
-		replyList(w, r, s.channels(r.Context(), c.Name, asked))
+	asked, err := ranges(r)
+	if err != nil {
+		return err
 	}
+	return api.ReplyList(w, r, s.channels(r.Context(), c.Name, asked))
 }
 
-func (s *Server) getChannel(w http.ResponseWriter, r *http.Request, p params) {
-	asked, ok := ranges(w, r)
-	if !ok {
-		return
+func (s *clientAPI) getChannel(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	asked, err := ranges(r)
+	if err != nil {
+		return err
 	}
 	connection, _, _ := strings.Cut(p["name"], " (") // a.b:1 -> c.d:2 (3)
 	list := s.channels(r.Context(), connection, asked)
 	i := slices.IndexFunc(list, func(c Channel) bool { return c.Name == p["name"] })
 	if i < 0 {
-		missing(w)
-		return
+		return api.ErrMissing
 	}
 	c := list[i]
-	if caller := callerOf(r.Context()); !caller.sees(c.User) {
-		s.refuse(w, caller, "User not authorised to access object")
-		return
+	if caller := api.CallerOf(r.Context()); !caller.CanSeeUser(c.User) {
+		return api.Refuse(caller, "User not authorised to access object")
 	}
 	c.channelDetails = &channelDetails{ConsumerDetails: []Consumer{}, Publishes: []any{}, Deliveries: []any{}}
-	for _, k := range s.consumers(r.Context(), params{"vhost": c.VHost}) {
+	for _, k := range s.consumers(r.Context(), api.Params{"vhost": c.VHost}) {
 		if k.ChannelDetails.Name == c.Name {
 			c.ConsumerDetails = append(c.ConsumerDetails, k)
 		}
 	}
-	replyOne(w, r, c)
+	return api.ReplyOne(w, r, c)
 }

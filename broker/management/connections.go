@@ -11,10 +11,56 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/stats"
 )
+
+// clientAPI serves connections and their channels, sessions and consumers.
+type clientAPI struct {
+	defs            api.Catalog
+	audit           *auditlog.Log
+	peers           nodequery.Client
+	closeConnection func(ctx context.Context, name, reason string) bool
+}
+
+func (s *clientAPI) routes() []api.Route {
+	return []api.Route{
+		{
+			Match: "GET /api/warren/queues/{vhost}/{queue}/consumers", Tag: api.Management, VHost: api.VHostAccess,
+			Handler: s.queueConsumers, Query: api.Listing, Response: []Consumer{},
+		},
+		{Match: "GET /api/connections", Tag: api.Management, Handler: s.listConnections, Query: api.Listing + api.Sampling, Response: []Connection{}},
+		{Match: "GET /api/connections/{name}", Tag: api.Management, Handler: s.getConnection, Query: api.Sampling, Response: Connection{}},
+		{Match: "DELETE /api/connections/{name}", Tag: api.Management, Handler: s.deleteConnection, Query: "X-Reason"},
+		{
+			Match: "GET /api/connections/{name}/channels", Tag: api.Management,
+			Handler: s.connectionChannels, Query: api.Listing + api.Sampling, Response: []Channel{},
+		},
+		{Match: "GET /api/connections/{name}/sessions", Tag: api.Management, Handler: s.connectionSessions, Query: api.Sampling, Response: []any{}},
+		{
+			Match: "GET /api/connections/username/{user}", Tag: api.Owner,
+			Handler: s.listConnections, Query: api.Listing + api.Sampling, Response: []Connection{},
+		},
+		{Match: "DELETE /api/connections/username/{user}", Tag: api.Owner, Handler: s.deleteConnectionsOf, Query: "X-Reason"},
+		{
+			Match: "GET /api/vhosts/{vhost}/connections", Tag: api.Management, VHost: api.VHostAccess,
+			Handler: s.listConnections, Query: api.Listing + api.Sampling, Response: []Connection{},
+		},
+		{Match: "GET /api/channels", Tag: api.Management, Handler: s.listChannels, Query: api.Listing + api.Sampling, Response: []Channel{}},
+		{Match: "GET /api/channels/{name}", Tag: api.Management, Handler: s.getChannel, Query: "columns " + api.Sampling, Response: Channel{}},
+		{
+			Match: "GET /api/vhosts/{vhost}/channels", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
+			Handler: s.listChannels, Query: api.Listing + api.Sampling, Response: []Channel{},
+		},
+		{
+			Match: "GET /api/consumers /api/consumers/{vhost}", Tag: api.Management, VHost: api.AnyVHost, MustExist: true,
+			Handler: s.listConsumers, Query: api.Listing, Response: []Consumer{},
+		},
+	}
+}
 
 // Connection is a connection in listings.
 type Connection struct {
@@ -137,54 +183,53 @@ func hostPort(a net.Addr) (string, int) {
 }
 
 // connections are those of the cluster that the path's vhost or user leaves, by name.
-func (s *Server) connections(ctx context.Context, p params) []Connection {
+func (s *clientAPI) connections(ctx context.Context, p api.Params) []Connection {
 	return s.sampledConnections(ctx, p, stats.Ranges{})
 }
 
-func (s *Server) sampledConnections(ctx context.Context, p params, asked stats.Ranges) []Connection {
-	list := nodequery.Collect[Connection](ctx, s.nodeClient(), nodequery.Request{Kind: nodequery.Connections, Ranges: asked})
-	list = slices.DeleteFunc(list, func(c Connection) bool { return !inScope(p, c.VHost, c.User) })
+func (s *clientAPI) sampledConnections(ctx context.Context, p api.Params, asked stats.Ranges) []Connection {
+	list := nodequery.Collect[Connection](ctx, s.peers, nodequery.Request{Kind: nodequery.Connections, Ranges: asked})
+	list = slices.DeleteFunc(list, func(c Connection) bool { return !api.InScope(p, c.VHost, c.User) })
 	slices.SortFunc(list, func(a, b Connection) int { return cmp.Compare(a.Name, b.Name) })
 	return list
 }
 
-func (s *Server) listConnections(w http.ResponseWriter, r *http.Request, p params) {
-	if v, named := p["vhost"]; named && !s.hasVHost(v) {
-		missing(w)
-		return
+func (s *clientAPI) listConnections(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if v, named := p["vhost"]; named && !s.defs.HasVHost(v) {
+		return api.ErrMissing
 	}
-	asked, ok := ranges(w, r)
-	if !ok {
-		return
+	asked, err := ranges(r)
+	if err != nil {
+		return err
 	}
-	caller := callerOf(r.Context())
-	replyList(w, r, slices.DeleteFunc(s.sampledConnections(r.Context(), p, asked), func(c Connection) bool { return !caller.sees(c.User) }))
+	caller := api.CallerOf(r.Context())
+	return api.ReplyListBy(w, r, (*Connection).names, slices.DeleteFunc(s.sampledConnections(r.Context(), p, asked), func(c Connection) bool { return !caller.CanSeeUser(c.User) }))
 }
 
 // findConnection is the connection that the path names; where there is none, or it is
 // another's whom the caller may not deal with, it answers the request.
-func (s *Server) findConnection(w http.ResponseWriter, r *http.Request, p params) (c Connection, ok bool) {
-	asked, ok := ranges(w, r)
-	if !ok {
-		return c, false
+func (s *clientAPI) findConnection(r *http.Request, p api.Params) (c Connection, err error) {
+	asked, err := ranges(r)
+	if err != nil {
+		return c, err
 	}
-	list := nodequery.Collect[Connection](r.Context(), s.nodeClient(), nodequery.Request{Kind: nodequery.Connections, Name: p["name"], Ranges: asked})
+	list := nodequery.Collect[Connection](r.Context(), s.peers, nodequery.Request{Kind: nodequery.Connections, Name: p["name"], Ranges: asked})
 	i := slices.IndexFunc(list, func(c Connection) bool { return c.Name == p["name"] }) // a node of an earlier version tells all
 	if i < 0 {
-		missing(w)
-		return c, false
+		return c, api.ErrMissing
 	}
-	if caller := callerOf(r.Context()); !caller.owns(list[i].User, r.Method) {
-		s.refuse(w, caller, "User not authorised to access object")
-		return c, false
+	if caller := api.CallerOf(r.Context()); !caller.CanActOn(list[i].User, r.Method) {
+		return c, api.Refuse(caller, "User not authorised to access object")
 	}
-	return list[i], true
+	return list[i], nil
 }
 
-func (s *Server) getConnection(w http.ResponseWriter, r *http.Request, p params) {
-	if c, ok := s.findConnection(w, r, p); ok {
-		reply(w, http.StatusOK, c)
+func (s *clientAPI) getConnection(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	c, err := s.findConnection(r, p)
+	if err != nil {
+		return err
 	}
+	return api.Reply(w, c)
 }
 
 // reason is what the client of a connection that is closed will be told.
@@ -195,30 +240,33 @@ func reason(r *http.Request) string {
 	return "Closed via management plugin"
 }
 
-func (s *Server) deleteConnection(w http.ResponseWriter, r *http.Request, p params) {
-	if _, ok := s.findConnection(w, r, p); !ok {
-		return
+func (s *clientAPI) deleteConnection(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if _, err := s.findConnection(r, p); err != nil {
+		return err
 	}
-	if !s.cfg.Clients.CloseConnection(r.Context(), p["name"], reason(r)) {
-		missing(w)
-		return
+	if !s.closeConnection(r.Context(), p["name"], reason(r)) {
+		return api.ErrMissing
 	}
-	s.audit(r, "connection.close", "connection", p["name"], "reason", reason(r))
-	done(w, false)
+	s.audit.Record(r, "connection.close", "connection", p["name"], "reason", reason(r))
+	return api.Done(w, false)
 }
 
-func (s *Server) deleteConnectionsOf(w http.ResponseWriter, r *http.Request, p params) {
-	n := s.closeWhere(r.Context(), func(c *Connection) bool { return c.User == p["user"] }, reason(r))
-	s.audit(r, "connections.close", "user", p["user"], "reason", reason(r), "connections", n)
-	done(w, false)
+func (s *clientAPI) deleteConnectionsOf(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	n := s.closeOfUser(r.Context(), p["user"], reason(r))
+	s.audit.Record(r, "connections.close", "user", p["user"], "reason", reason(r), "connections", n)
+	return api.Done(w, false)
 }
 
 // closeWhere closes connections all over the cluster and counts them.
-func (s *Server) closeWhere(ctx context.Context, which func(*Connection) bool, reason string) (n int) {
+func (s *clientAPI) closeWhere(ctx context.Context, which func(*Connection) bool, reason string) (n int) {
 	for _, c := range s.connections(ctx, nil) {
-		if which(&c) && s.cfg.Clients.CloseConnection(ctx, c.Name, reason) {
+		if which(&c) && s.closeConnection(ctx, c.Name, reason) {
 			n++
 		}
 	}
 	return n
+}
+
+func (s *clientAPI) closeOfUser(ctx context.Context, user, reason string) int {
+	return s.closeWhere(ctx, func(c *Connection) bool { return c.User == user }, reason)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/queue"
@@ -77,8 +78,8 @@ func DescribeConsumer(node string, q *topology.Queue, s *queue.Settings, i *core
 
 // consumers are those of the vhost that the path names, or of all, by queue, in the
 // order of their channels and tags.
-func (s *Server) consumers(ctx context.Context, p params) []Consumer {
-	list := nodequery.Collect[Consumer](ctx, s.nodeClient(), nodequery.Request{Kind: nodequery.Consumers, Name: p["vhost"]})
+func (s *clientAPI) consumers(ctx context.Context, p api.Params) []Consumer {
+	list := nodequery.Collect[Consumer](ctx, s.peers, nodequery.Request{Kind: nodequery.Consumers, Name: p["vhost"]})
 	slices.SortFunc(list, func(a, b Consumer) int {
 		x, y := a.ChannelDetails, b.ChannelDetails
 		return cmp.Or(cmp.Compare(a.Queue.VHost, b.Queue.VHost), cmp.Compare(a.Queue.Name, b.Queue.Name),
@@ -87,22 +88,20 @@ func (s *Server) consumers(ctx context.Context, p params) []Consumer {
 	return list
 }
 
-func (s *Server) listConsumers(w http.ResponseWriter, r *http.Request, p params) {
-	if !s.known(p) {
-		missing(w)
-		return
-	}
-	caller := callerOf(r.Context())
-	replyList(w, r, slices.DeleteFunc(s.consumers(r.Context(), p), func(c Consumer) bool { return !caller.sees(c.ChannelDetails.User) }))
+func (s *clientAPI) listConsumers(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	caller := api.CallerOf(r.Context())
+	return api.ReplyListBy(w, r, (*Consumer).names, slices.DeleteFunc(s.consumers(r.Context(), p), func(c Consumer) bool { return !caller.CanSeeUser(c.ChannelDetails.User) }))
 }
 
 // consumersOf are those of one queue.
-func (s *Server) consumersOf(ctx context.Context, q *topology.Queue) []Consumer {
-	return slices.DeleteFunc(s.consumers(ctx, params{"vhost": q.VHost}), func(c Consumer) bool { return c.Queue.Name != q.Name })
+func (s *clientAPI) consumersOf(ctx context.Context, q *topology.Queue) []Consumer {
+	return slices.DeleteFunc(s.consumers(ctx, api.Params{"vhost": q.VHost}), func(c Consumer) bool { return c.Queue.Name != q.Name })
 }
 
-func (s *Server) queueConsumers(w http.ResponseWriter, r *http.Request, p params) {
-	if q, _, ok := s.findQueue(w, p); ok {
-		replyList(w, r, s.consumersOf(r.Context(), &q))
+func (s *clientAPI) queueConsumers(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	q, err := s.defs.FindQueue(p)
+	if err != nil {
+		return err
 	}
+	return api.ReplyListBy(w, r, (*Consumer).names, s.consumersOf(r.Context(), &q))
 }

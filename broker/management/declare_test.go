@@ -122,6 +122,7 @@ func TestTopicPermissionsHoldForBindings(t *testing.T) {
 func TestE20ChangedDeadLettersNeedTheirExchange(t *testing.T) {
 	w := newWorld(t)
 	w.server.cfg.ReviseQueues = true
+	w.rewire()
 	w.addUser("m", "management")
 	w.permissions = append(w.permissions, auth.Permission{User: "m", VHost: "v", Configure: "^own$", Write: "^own$", Read: "^own$"})
 	w.do(`PUT /api/vhosts/v {"default_queue_type":"quorum"}`)

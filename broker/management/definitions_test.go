@@ -15,6 +15,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -402,7 +403,7 @@ func TestAllThatAnImportChangesIsFound(t *testing.T) {
 	if want := 1 + 1 + 2*n + 1 + 1; lines != want { // a user, an exchange, queues and bindings, the import, a vhost
 		t.Errorf("%d lines in the log, want %d", lines, want)
 	}
-	found := func(text string) (lines []auditLine) {
+	found := func(text string) (lines []auditlog.AuditLine) {
 		t.Helper()
 		code, body := w.do("GET /api/warren/audit?text=" + text)
 		if err := json.Unmarshal([]byte(body), &lines); err != nil || code != http.StatusOK {

@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
 // Every renamed field of a response type is encoded under both names, and is documented.
@@ -23,21 +25,21 @@ func TestRenamedFieldsHaveBothNames(t *testing.T) {
 		documents(old, current)
 	}
 	structs := make(map[reflect.Type]bool)
-	for _, u := range usages {
-		if u.answer != nil {
-			collectStructs(reflect.TypeOf(u.answer), structs)
+	for _, u := range newWorld(t).server.gate.Endpoints() {
+		if u.Response != nil {
+			collectStructs(reflect.TypeOf(u.Response), structs)
 		}
 	}
 	for typ := range structs {
-		for old, m := range membersOf(typ) {
-			if m.renamed == "" {
+		for old, m := range api.FieldsOf(typ) {
+			if m.Renamed == "" {
 				continue
 			}
-			documents(old, m.renamed)
+			documents(old, m.Renamed)
 			var object map[string]json.RawMessage
 			raw, err := json.Marshal(reflect.Zero(typ).Interface())
-			if err != nil || json.Unmarshal(raw, &object) != nil || object[old] == nil || string(object[old]) != string(object[m.renamed]) {
-				t.Errorf("%s must have %s and %s: %s, %v", typ, old, m.renamed, raw, err)
+			if err != nil || json.Unmarshal(raw, &object) != nil || object[old] == nil || string(object[old]) != string(object[m.Renamed]) {
+				t.Errorf("%s must have %s and %s: %s, %v", typ, old, m.Renamed, raw, err)
 			}
 		}
 	}
@@ -52,14 +54,14 @@ func collectStructs(t reflect.Type, found map[reflect.Type]bool) {
 			return
 		}
 		found[t] = true
-		for _, m := range membersOf(t) {
-			collectStructs(t.FieldByIndex(m.index).Type, found)
+		for _, m := range api.FieldsOf(t) {
+			collectStructs(t.FieldByIndex(m.Index).Type, found)
 		}
 	}
 }
 
 func TestRequestsAcceptDeprecatedAndCurrentNames(t *testing.T) {
-	w := inhabited(t)
+	w := populatedWorld(t)
 	w.steps([]step{
 		{"GET /api/warren/recovery?columns=heir&sort=heir", 200, `[{"heir":"n1"}]`},
 		{"GET /api/warren/recovery?columns=recovery_source&sort=recovery_source", 200, `[{"recovery_source":"n1"}]`},

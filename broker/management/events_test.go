@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/management/internal/watch"
 )
 
 // A stream tells the answers of the paths that it watches, with the caller's rights, and then
@@ -67,7 +68,7 @@ func TestAStreamOfEventsIsOneLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.addUser("m", "management")
-		r := httptest.NewRequest(http.MethodGet, eventsPath+"?watch=/api/whoami&watch=/api/nodes", nil)
+		r := httptest.NewRequest(http.MethodGet, watch.Path+"?watch=/api/whoami&watch=/api/nodes", nil)
 		r.SetBasicAuth("m", "m")
 		rec := httptest.NewRecorder()
 		ended := make(chan struct{})
@@ -101,7 +102,7 @@ func TestEventsFollowALog(t *testing.T) {
 		w := newWorld(t)
 		const log = "/api/warren/nodes/n1/log?lines=9"
 		ctx, leave := context.WithCancel(t.Context())
-		r := httptest.NewRequestWithContext(ctx, http.MethodGet, eventsPath+"?watch="+url.QueryEscape(log), nil)
+		r := httptest.NewRequestWithContext(ctx, http.MethodGet, watch.Path+"?watch="+url.QueryEscape(log), nil)
 		rec := httptest.NewRecorder()
 		ended := make(chan struct{})
 		go func() {
@@ -119,8 +120,12 @@ func TestEventsFollowALog(t *testing.T) {
 		if got, want := rec.Body.String(), told(`"9 lines after 0"],"next":12`)+told(`"9 lines after 12"],"next":15`); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
-		if n := w.server.streams.Load(); n != 0 {
-			t.Errorf("%d streams are left", n)
+		for i := range watch.MaxStreams { // an ended stream frees its slot
+			rec := httptest.NewRecorder()
+			w.server.Operator().ServeHTTP(rec, r)
+			if rec.Code != http.StatusOK {
+				t.Fatalf("status %d after %d ended streams", rec.Code, i+1)
+			}
 		}
 	})
 }

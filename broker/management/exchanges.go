@@ -2,11 +2,11 @@ package management
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/base64"
-	"encoding/json"
 	"net/http"
 
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/message"
@@ -14,6 +14,32 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 )
+
+// exchangeAPI serves exchanges.
+type exchangeAPI struct {
+	defs       api.Catalog
+	peers      nodequery.Client
+	operations *auditlog.Operations
+	queues     *queueAPI
+}
+
+func (s *exchangeAPI) routes() []api.Route {
+	return []api.Route{
+		{
+			Match: "GET /api/exchanges /api/exchanges/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
+			Handler: s.listExchanges, Query: api.Listing + "disable_stats " + api.Sampling, Response: []exchangeJSON{},
+		},
+		{
+			Match: "GET /api/exchanges/{vhost}/{exchange}", Tag: api.Management, VHost: api.VHostAccess,
+			Handler: s.getExchange, Query: "columns " + api.Sampling, Response: exchangeJSON{},
+		},
+		{
+			Match: "PUT /api/exchanges/{vhost}/{exchange}", Tag: api.Management, VHost: api.VHostAccess,
+			Handler: s.putExchange, Body: "type:string durable:boolean auto_delete:boolean internal:boolean arguments:object",
+		},
+		{Match: "DELETE /api/exchanges/{vhost}/{exchange}", Tag: api.Management, VHost: api.VHostAccess, Handler: s.deleteExchange, Query: "if-unused"},
+	}
+}
 
 type exchangeJSON struct {
 	Name       string         `json:"name"`
@@ -47,10 +73,10 @@ func showExchange(t *topology.Topology, x *topology.Exchange) exchangeJSON {
 	}
 }
 
-func (s *Server) exchanges(ctx context.Context, p params) []exchangeJSON {
+func (s *exchangeAPI) exchanges(ctx context.Context, p api.Params) []exchangeJSON {
 	list := []exchangeJSON{}
-	vhosts := s.visible(ctx, p)
-	s.cfg.Definitions.View(func(t *topology.Topology) {
+	vhosts := s.defs.Visible(ctx, p)
+	s.defs.View(func(t *topology.Topology) {
 		for _, vhost := range vhosts {
 			for _, x := range t.Exchanges(vhost) {
 				list = append(list, showExchange(t, x))
@@ -60,22 +86,22 @@ func (s *Server) exchanges(ctx context.Context, p params) []exchangeJSON {
 	return list
 }
 
-func (s *Server) listExchanges(w http.ResponseWriter, r *http.Request, p params) {
-	asked, ok := s.rangesOfList(w, r, p)
-	if !ok {
-		return
+func (s *exchangeAPI) listExchanges(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	asked, err := ranges(r)
+	if err != nil {
+		return err
 	}
 	list := s.exchanges(r.Context(), p)
 	if r.URL.Query().Get("disable_stats") != "true" {
 		s.addTraffic(r.Context(), list, p["vhost"], asked)
 	}
-	replyList(w, r, list)
+	return api.ReplyList(w, r, list)
 }
 
 // addTraffic adds up what went through exchanges on all nodes.
-func (s *Server) addTraffic(ctx context.Context, list []exchangeJSON, vhost string, asked stats.Ranges) {
+func (s *exchangeAPI) addTraffic(ctx context.Context, list []exchangeJSON, vhost string, asked stats.Ranges) {
 	sums := make(map[stats.ExchangeName]*stats.Figures)
-	for _, a := range s.nodeClient().Query(ctx, nodequery.Request{Kind: nodequery.Exchanges, Name: vhost, Ranges: asked}) {
+	for _, a := range s.peers.Query(ctx, nodequery.Request{Kind: nodequery.Exchanges, Name: vhost, Ranges: asked}) {
 		for i := range a.Exchanges {
 			x := &a.Exchanges[i]
 			if sum := sums[x.ExchangeName]; sum != nil {
@@ -94,17 +120,17 @@ func (s *Server) addTraffic(ctx context.Context, list []exchangeJSON, vhost stri
 	}
 }
 
-func (s *Server) getExchange(w http.ResponseWriter, r *http.Request, p params) {
-	asked, ok := ranges(w, r)
-	if !ok {
-		return
+func (s *exchangeAPI) getExchange(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	asked, err := ranges(r)
+	if err != nil {
+		return err
 	}
 	name := spec.ExchangeName(p["exchange"])
 	var (
 		found  []exchangeJSON
 		hidden []queue.ID
 	)
-	s.cfg.Definitions.View(func(t *topology.Topology) {
+	s.defs.View(func(t *topology.Topology) {
 		if x := t.Exchange(p["vhost"], name); x != nil {
 			found = []exchangeJSON{showExchange(t, x)}
 			if x.DelayQueue != 0 {
@@ -113,85 +139,32 @@ func (s *Server) getExchange(w http.ResponseWriter, r *http.Request, p params) {
 		}
 	})
 	if found == nil {
-		missing(w)
-		return
+		return api.ErrMissing
 	}
 	s.addTraffic(r.Context(), found, p["vhost"], asked)
-	found[0].exchangeDetails = &exchangeDetails{Incoming: []any{}, Outgoing: []any{}, delayedJSON: s.delayed(r.Context(), hidden, asked)}
-	replyOne(w, r, found[0])
+	found[0].exchangeDetails = &exchangeDetails{Incoming: []any{}, Outgoing: []any{}, delayedJSON: s.queues.delayed(r.Context(), hidden, asked)}
+	return api.ReplyOne(w, r, found[0])
 }
 
-type bindingJSON struct {
-	Source          string         `json:"source"`
-	VHost           string         `json:"vhost"`
-	Destination     string         `json:"destination"`
-	DestinationType string         `json:"destination_type"`
-	RoutingKey      string         `json:"routing_key"`
-	Arguments       map[string]any `json:"arguments"`
-	PropertiesKey   string         `json:"properties_key"`
-}
-
-// names: a binding has none of its own.
-func (b *bindingJSON) names() []string { return []string{b.Source, b.Destination, b.RoutingKey} }
-
-func showBinding(b *topology.Binding) bindingJSON {
-	j := bindingJSON{b.Source, b.VHost, b.Destination, "queue", b.RoutingKey, message.JSONTable(b.Arguments), ""}
-	if b.ToExchange {
-		j.DestinationType = "exchange"
+func (s *exchangeAPI) putExchange(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	f, err := s.defs.BodyIn(r, p)
+	if err != nil {
+		return err
 	}
-	j.PropertiesKey = propertiesKey(j.RoutingKey, j.Arguments)
-	return j
-}
-
-// propertiesKey names a binding among those of its two ends. The hash only has to be stable.
-func propertiesKey(key string, arguments map[string]any) string {
-	switch {
-	case len(arguments) == 0 && key == "":
-		return "~"
-	case len(arguments) == 0:
-		return escapedKey(key)
+	x, reason := spec.Exchange(p["vhost"], p["exchange"], f)
+	if reason != "" {
+		return api.BadRequest(reason)
 	}
-	b, _ := json.Marshal(arguments) // values of table: they can be said
-	hash := sha256.Sum256(b)
-	return escapedKey(key) + "~" + base64.RawURLEncoding.EncodeToString(hash[:6])
+	return s.operations.Perform(w, r, x.VHost, func(session *core.Session) (bool, error) { return session.DeclareExchange(r.Context(), x) })
 }
 
-// implicits are the bindings from the default exchange to each queue. Who knows the name of one for direct replies may answer.
-func implicits(t *topology.Topology, vhost string) (list []bindingJSON) {
-	for _, q := range t.Queues(vhost) {
-		if !topology.IsReplyQueue(q.Name) {
-			list = append(list, showBinding(implicit(vhost, q.Name)))
-		}
+func (s *exchangeAPI) deleteExchange(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	name, known := spec.ExchangeName(p["exchange"]), false
+	s.defs.View(func(t *topology.Topology) { known = t.Exchange(p["vhost"], name) != nil })
+	if !known {
+		return api.ErrMissing
 	}
-	return list
-}
-
-// bindings are those of the vhost that the path names, or of all; of each vhost
-// the implicit ones, from the default exchange to every queue, come first.
-func (s *Server) bindings(ctx context.Context, p params) []bindingJSON {
-	list := []bindingJSON{}
-	vhosts := s.visible(ctx, p)
-	s.cfg.Definitions.View(func(t *topology.Topology) {
-		for _, vhost := range vhosts {
-			list = append(list, implicits(t, vhost)...)
-			for _, b := range t.Bindings(vhost) {
-				list = append(list, showBinding(b))
-			}
-		}
+	return s.operations.Perform(w, r, p["vhost"], func(session *core.Session) (bool, error) {
+		return false, session.DeleteExchange(r.Context(), name, r.URL.Query().Get("if-unused") == "true")
 	})
-	return list
-}
-
-func (s *Server) queueBindings(w http.ResponseWriter, r *http.Request, p params) {
-	q, _, ok := s.findQueue(w, p)
-	if !ok {
-		return
-	}
-	list := []bindingJSON{showBinding(implicit(q.VHost, q.Name))}
-	s.cfg.Definitions.View(func(t *topology.Topology) {
-		for _, b := range t.BindingsTo(q.VHost, q.Name, false) {
-			list = append(list, showBinding(b))
-		}
-	})
-	replyList(w, r, list)
 }

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
@@ -27,19 +28,18 @@ type effectJSON struct {
 	Overruled map[policy.Source]any `json:"overruled,omitempty"`
 }
 
-func (s *Server) explain(w http.ResponseWriter, _ *http.Request, p params) {
+func (s *queueAPI) explain(w http.ResponseWriter, _ *http.Request, p api.Params) error {
 	var found *explainJSON
-	s.cfg.Definitions.View(func(t *topology.Topology) {
+	s.defs.View(func(t *topology.Topology) {
 		if q := t.Queue(p["vhost"], p["queue"]); q != nil && !topology.IsReplyQueue(q.Name) {
 			j := explainQueue(t, q)
 			found = &j
 		}
 	})
 	if found == nil {
-		missing(w)
-		return
+		return api.ErrMissing
 	}
-	reply(w, http.StatusOK, found)
+	return api.Reply(w, found)
 }
 
 func explainQueue(t *topology.Topology, q *topology.Queue) explainJSON {
@@ -65,7 +65,7 @@ func explainQueue(t *topology.Topology, q *topology.Queue) explainJSON {
 		}
 		j.Settings = append(j.Settings, effect)
 	}
-	for _, name := range sortedKeys(q.Arguments) { // those that no policy knows
+	for _, name := range api.SortedKeys(q.Arguments) { // those that no policy knows
 		if !known[name] {
 			j.Settings = append(j.Settings, effectJSON{Key: strings.TrimPrefix(name, "x-"), Value: message.JSONValue(q.Arguments[name]), Source: policy.Argument})
 		}

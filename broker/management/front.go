@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/gzipped"
+	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
 // Front is how a network sees the HTTP API.
@@ -39,11 +40,11 @@ func (s *Server) Handler(f Front) http.Handler {
 	if f.MaxAge == 0 {
 		f.MaxAge = 30 * time.Minute
 	}
-	api, page := gzipped.Handler(s), s.beside(f.Page)
+	compressed, page := gzipped.Handler(s), s.login.withLoginFiles(f.Page)
 	ours := http.NewCrossOriginProtection() // a browser remembers who logged in, whatever page asks
 	for _, origin := range f.Origins {
 		if err := ours.AddTrustedOrigin(origin); err != nil && origin != "*" {
-			s.logger.Warn("invalid CORS origin; it grants no access to the HTTP API", "origin", origin, "error", err)
+			s.cfg.Logger.Warn("invalid CORS origin; it grants no access to the HTTP API", "origin", origin, "error", err)
 		}
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -56,11 +57,11 @@ func (s *Server) Handler(f Front) http.Handler {
 			return
 		}
 		if !ok || !strings.HasPrefix(path, "/") {
-			missing(w)
+			api.WriteError(w, api.ErrMissing)
 			return
 		}
 		if f.Prefix != "" {
-			r = under(r, f.Prefix)
+			r = withoutPrefix(r, f.Prefix)
 		}
 		if path != "/api" && !strings.HasPrefix(path, "/api/") {
 			page(w, r)
@@ -70,32 +71,32 @@ func (s *Server) Handler(f Front) http.Handler {
 		h.Set("Cache-Control", "no-cache")
 		h.Set("Vary", "accept, accept-encoding, origin")
 		h.Set("X-Content-Type-Options", "nosniff")
-		s.share(h, r, &f)
-		if err := ours.Check(r); err != nil && !(slices.Contains(f.Origins, "*") && asksFirst(r)) {
-			reply(w, http.StatusForbidden, problem{"forbidden", err.Error()})
+		s.addCORSHeaders(h, r, &f)
+		if err := ours.Check(r); err != nil && !(slices.Contains(f.Origins, "*") && needsPreflight(r)) {
+			api.WriteError(w, api.NewError(http.StatusForbidden, "forbidden", err.Error()))
 			return
 		}
-		api.ServeHTTP(w, r)
+		compressed.ServeHTTP(w, r)
 	})
 }
 
-// asksFirst says whether a browser lets a page of elsewhere send this only after it has asked,
+// needsPreflight says whether a browser lets a page of elsewhere send this only after it has asked,
 // which it does for no page with what it remembers of a login when all origins are allowed.
-func asksFirst(r *http.Request) bool {
+func needsPreflight(r *http.Request) bool {
 	kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	return r.Method != http.MethodPost || (err == nil && kind == "application/json")
 }
 
-// under is the request without the prefix of its path.
-func under(r *http.Request, prefix string) *http.Request {
+// withoutPrefix is the request without the prefix of its path.
+func withoutPrefix(r *http.Request, prefix string) *http.Request {
 	r = r.Clone(r.Context())
 	r.URL.Path = strings.TrimPrefix(r.URL.Path, prefix)
 	r.URL.RawPath = strings.TrimPrefix(r.URL.RawPath, prefix)
 	return r
 }
 
-// share lets a browser show an answer to a web page of elsewhere (CORS).
-func (s *Server) share(h http.Header, r *http.Request, f *Front) {
+// addCORSHeaders lets a browser show an answer to a web page of elsewhere (CORS).
+func (s *Server) addCORSHeaders(h http.Header, r *http.Request, f *Front) {
 	origin := r.Header.Get("Origin")
 	switch {
 	case origin == "", origin == "null", origin == "*":
@@ -111,8 +112,8 @@ func (s *Server) share(h http.Header, r *http.Request, f *Front) {
 	if r.Method != http.MethodOptions {
 		return
 	}
-	if found, _ := s.router.find(sentPath(r)); found != nil {
-		h.Set("Access-Control-Allow-Methods", found.allow())
+	if methods := s.gate.AllowedMethods(r); methods != "" {
+		h.Set("Access-Control-Allow-Methods", methods)
 	}
 	if asked := r.Header.Get("Access-Control-Request-Headers"); asked != "" {
 		h.Set("Access-Control-Allow-Headers", asked)

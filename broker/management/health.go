@@ -9,9 +9,56 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/topology"
 )
+
+// healthAPI serves the health checks.
+type healthAPI struct {
+	defs        api.Catalog
+	placeOf     func(*topology.Queue) Place
+	nodes       api.NodeSet
+	health      func() Health
+	nodeAPI     *nodeAPI
+	queueGroups *groupAPI
+}
+
+func (s *healthAPI) routes() []api.Route {
+	return []api.Route{
+		{Match: "GET /api/healthchecks/node /api/healthchecks/node/{node}", Tag: api.Management, Handler: s.nodeCheck, Response: status{}},
+		{Match: "GET /api/aliveness-test/{vhost}", Tag: api.Management, VHost: api.VHostAccess, Handler: s.aliveness, Response: status{}},
+		{Match: "GET /api/health/checks/is-in-service", Tag: api.Anyone, Handler: s.inService, Response: status{}},
+		{Match: "GET /api/health/checks/below-node-connection-limit", Tag: api.Anyone, Handler: s.belowConnectionLimit, Response: status{}},
+		{Match: "GET /api/health/checks/ready-to-serve-clients", Tag: api.Anyone, Handler: s.readyToServe, Response: status{}},
+		{Match: "GET /api/health/checks/reached-target-cluster-size", Tag: api.Anyone, Handler: s.reachedSize, Response: status{}},
+		{Match: "GET /api/health/checks/alarms", Tag: api.Management, Handler: s.alarmsCheck(false), Response: status{}},
+		{Match: "GET /api/health/checks/local-alarms", Tag: api.Management, Handler: s.alarmsCheck(true), Response: status{}},
+		{Match: "GET /api/health/checks/metadata-store/initialized", Tag: api.Management, Handler: s.metadataReady, Response: status{}},
+		{Match: "GET /api/health/checks/metadata-store/initialized/with-data", Tag: api.Management, Handler: s.metadataFilled, Response: status{}},
+		{Match: "GET /api/health/checks/certificate-expiration/{within}/{unit}", Tag: api.Management, Handler: s.certificates, Response: status{}},
+		{Match: "GET /api/health/checks/port-listener/{port}", Tag: api.Management, Handler: s.portListener, Response: status{}},
+		{Match: "GET /api/health/checks/protocol-listener/{protocols}", Tag: api.Management, Handler: s.protocolListener, Response: status{}},
+		{Match: "GET /api/health/checks/virtual-hosts", Tag: api.Management, Handler: s.virtualHosts, Response: status{}},
+		{Match: "GET /api/health/checks/node-is-quorum-critical", Tag: api.Management, Handler: s.quorumCritical, Response: status{}},
+		{
+			Match: "GET /api/health/checks/quorum-queues-without-elected-leaders/all-vhosts", Tag: api.Management,
+			Handler: s.leaderless, Response: status{},
+		},
+		{
+			Match: "GET /api/health/checks/quorum-queues-without-elected-leaders/all-vhosts/pattern/{pattern}", Tag: api.Management,
+			Handler: s.leaderless, Response: status{},
+		},
+		{
+			Match: "GET /api/health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}", Tag: api.Management, VHost: api.AnyVHost,
+			Handler: s.leaderless, Response: status{},
+		},
+		{
+			Match: "GET /api/health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}/pattern/{pattern}",
+			Tag:   api.Management, VHost: api.AnyVHost, Handler: s.leaderless, Response: status{},
+		},
+	}
+}
 
 // Health is a node's own state, for which it asks nobody.
 type Health struct {
@@ -29,109 +76,103 @@ type Health struct {
 	Target          int // how many there should be
 }
 
-func healthy(w http.ResponseWriter) { reply(w, http.StatusOK, map[string]any{"status": "ok"}) }
+func healthy(w http.ResponseWriter) error { return api.Reply(w, map[string]any{"status": "ok"}) }
 
 // unhealthy is the answer of a check that fails, with what it found.
-func unhealthy(w http.ResponseWriter, reason string, found map[string]any) {
+func unhealthy(reason string, found map[string]any) error {
 	body := map[string]any{"status": "failed", "reason": reason}
 	maps.Copy(body, found)
-	reply(w, http.StatusServiceUnavailable, body)
+	return &api.Error{Status: http.StatusServiceUnavailable, Body: body}
 }
 
 // inService is /api/health/checks/is-in-service.
-func (s *Server) inService(w http.ResponseWriter, _ *http.Request, _ params) {
-	if !s.cfg.Health().InService {
-		unhealthy(w, "this rabbit node is not currently available to serve", nil)
-		return
+func (s *healthAPI) inService(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
+	if !s.health().InService {
+		return unhealthy("this rabbit node is not currently available to serve", nil)
 	}
-	healthy(w)
+	return healthy(w)
 }
 
 const connectionLimitReached = "node connection limit is reached"
 
 // belowConnectionLimit is /api/health/checks/below-node-connection-limit.
-func (s *Server) belowConnectionLimit(w http.ResponseWriter, _ *http.Request, _ params) {
-	if h := s.cfg.Health(); h.Connections >= h.MostConnections {
-		unhealthy(w, connectionLimitReached, nil)
-		return
+func (s *healthAPI) belowConnectionLimit(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
+	if h := s.health(); h.Connections >= h.MostConnections {
+		return unhealthy(connectionLimitReached, nil)
 	}
-	healthy(w)
+	return healthy(w)
 }
 
 // readyToServe is /api/health/checks/ready-to-serve-clients.
-func (s *Server) readyToServe(w http.ResponseWriter, _ *http.Request, _ params) {
-	h := s.cfg.Health()
+func (s *healthAPI) readyToServe(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
+	h := s.health()
 	switch {
 	case !h.InService:
-		unhealthy(w, "the rabbit node is not currently available to serve", nil)
+		return unhealthy("the rabbit node is not currently available to serve", nil)
 	case !slices.ContainsFunc(h.Listeners, func(l Listener) bool { return l.Protocol == "amqp" || l.Protocol == "amqp/ssl" }):
-		unhealthy(w, "no active listeners for AMQP/AMQPS", nil)
+		return unhealthy("no active listeners for AMQP/AMQPS", nil)
 	case h.Connections >= h.MostConnections:
-		unhealthy(w, connectionLimitReached, map[string]any{"connections": h.Connections})
+		return unhealthy(connectionLimitReached, map[string]any{"connections": h.Connections})
 	default:
-		healthy(w)
+		return healthy(w)
 	}
 }
 
 // reachedSize is /api/health/checks/reached-target-cluster-size.
-func (s *Server) reachedSize(w http.ResponseWriter, _ *http.Request, _ params) {
-	if h := s.cfg.Health(); h.Members < h.Target {
-		unhealthy(w, fmt.Sprintf("target cluster size not reached: %d of %d nodes are online", h.Online, h.Target),
+func (s *healthAPI) reachedSize(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
+	if h := s.health(); h.Members < h.Target {
+		return unhealthy(fmt.Sprintf("target cluster size not reached: %d of %d nodes are online", h.Online, h.Target),
 			map[string]any{"online": h.Online, "target": h.Target})
-		return
 	}
-	healthy(w)
+	return healthy(w)
 }
 
 // metadataReady is /api/health/checks/metadata-store/initialized.
-func (s *Server) metadataReady(w http.ResponseWriter, _ *http.Request, _ params) {
-	if !s.cfg.Health().MetadataReady {
-		unhealthy(w, "Metadata store has not yet reported as initialized", nil)
-		return
+func (s *healthAPI) metadataReady(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
+	if !s.health().MetadataReady {
+		return unhealthy("Metadata store has not yet reported as initialized", nil)
 	}
-	healthy(w)
+	return healthy(w)
 }
 
 // metadataFilled is /api/health/checks/metadata-store/initialized/with-data.
-func (s *Server) metadataFilled(w http.ResponseWriter, _ *http.Request, _ params) {
+func (s *healthAPI) metadataFilled(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
 	var vhosts int
-	s.cfg.Definitions.View(func(t *topology.Topology) { vhosts = len(t.VHosts()) })
-	if !s.cfg.Health().MetadataReady || vhosts == 0 {
-		unhealthy(w, "Metadata store has not yet been initialized: it reports to have no virtual hosts", nil)
-		return
+	s.defs.View(func(t *topology.Topology) { vhosts = len(t.VHosts()) })
+	if !s.health().MetadataReady || vhosts == 0 {
+		return unhealthy("Metadata store has not yet been initialized: it reports to have no virtual hosts", nil)
 	}
-	healthy(w)
+	return healthy(w)
 }
 
 // virtualHosts is /api/health/checks/virtual-hosts: they cannot be down by themselves.
-func (s *Server) virtualHosts(w http.ResponseWriter, _ *http.Request, _ params) { healthy(w) }
+func (s *healthAPI) virtualHosts(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
+	return healthy(w)
+}
 
 // aliveness is /api/aliveness-test/{vhost}, which tests nothing any more but that
 // there is such a vhost, as in RabbitMQ.
-func (s *Server) aliveness(w http.ResponseWriter, _ *http.Request, p params) {
-	if !s.hasVHost(p["vhost"]) {
-		missing(w)
-		return
+func (s *healthAPI) aliveness(w http.ResponseWriter, _ *http.Request, p api.Params) error {
+	if !s.defs.HasVHost(p["vhost"]) {
+		return api.ErrMissing
 	}
-	healthy(w)
+	return healthy(w)
 }
 
 // portListener is /api/health/checks/port-listener/{port}.
-func (s *Server) portListener(w http.ResponseWriter, _ *http.Request, p params) {
+func (s *healthAPI) portListener(w http.ResponseWriter, _ *http.Request, p api.Params) error {
 	port, err := strconv.Atoi(p["port"])
 	if err != nil {
-		badRequest(w, "Invalid port")
-		return
+		return api.BadRequest("Invalid port")
 	}
 	ports := []int{}
-	for _, l := range s.cfg.Health().Listeners {
+	for _, l := range s.health().Listeners {
 		ports = append(ports, l.Port)
 	}
 	if !slices.Contains(ports, port) {
-		unhealthy(w, "No active listener", map[string]any{"missing": port, "ports": ports})
-		return
+		return unhealthy("No active listener", map[string]any{"missing": port, "ports": ports})
 	}
-	reply(w, http.StatusOK, map[string]any{"status": "ok", "port": port})
+	return api.Reply(w, map[string]any{"status": "ok", "port": port})
 }
 
 // protocolNames are further names of what listeners speak.
@@ -144,9 +185,9 @@ var protocolNames = map[string]string{
 }
 
 // protocolListener is /api/health/checks/protocol-listener/{protocols}: all of them, comma separated.
-func (s *Server) protocolListener(w http.ResponseWriter, _ *http.Request, p params) {
+func (s *healthAPI) protocolListener(w http.ResponseWriter, _ *http.Request, p api.Params) error {
 	active := []string{}
-	for _, l := range s.cfg.Health().Listeners {
+	for _, l := range s.health().Listeners {
 		active = append(active, l.Protocol)
 	}
 	slices.Sort(active)
@@ -162,14 +203,13 @@ func (s *Server) protocolListener(w http.ResponseWriter, _ *http.Request, p para
 		}
 	}
 	if len(missing) > 0 {
-		unhealthy(w, "No active listener", map[string]any{"missing": missing, "protocols": active})
-		return
+		return unhealthy("No active listener", map[string]any{"missing": missing, "protocols": active})
 	}
-	reply(w, http.StatusOK, map[string]any{"status": "ok", "protocols": active})
+	return api.Reply(w, map[string]any{"status": "ok", "protocols": active})
 }
 
-// troubled is a queue that a check complains of.
-type troubled struct {
+// affectedQueue is a queue that a check complains of.
+type affectedQueue struct {
 	ReadableName string `json:"readable_name"`
 	Name         string `json:"name"`
 	VHost        string `json:"virtual_host"`
@@ -177,9 +217,9 @@ type troubled struct {
 }
 
 // replicated lists the replicated queues of a vhost, or of all (""), for which a check says so.
-func (s *Server) replicated(vhost string, complain func(*topology.Queue, Place) bool) []troubled {
+func (s *healthAPI) replicated(vhost string, complain func(*topology.Queue, Place) bool) []affectedQueue {
 	var queues []topology.Queue
-	s.cfg.Definitions.View(func(t *topology.Topology) {
+	s.defs.View(func(t *topology.Topology) {
 		for _, v := range t.VHosts() {
 			if vhost != "" && v != vhost {
 				continue
@@ -191,17 +231,17 @@ func (s *Server) replicated(vhost string, complain func(*topology.Queue, Place) 
 			}
 		}
 	})
-	list := []troubled{}
+	list := []affectedQueue{}
 	places := make(map[uint64]Place) // by group: its queues share one
 	for i := range queues {
 		q := &queues[i]
 		place, known := places[q.Group]
 		if !known {
-			place = s.cfg.Queues.Place(q)
+			place = s.placeOf(q)
 			places[q.Group] = place
 		}
 		if complain(q, place) {
-			list = append(list, troubled{fmt.Sprintf("queue '%s' in vhost '%s'", q.Name, q.VHost), q.Name, q.VHost, "rabbit_" + q.Type() + "_queue"})
+			list = append(list, affectedQueue{fmt.Sprintf("queue '%s' in vhost '%s'", q.Name, q.VHost), q.Name, q.VHost, "rabbit_" + q.Type() + "_queue"})
 		}
 	}
 	return list
@@ -210,15 +250,14 @@ func (s *Server) replicated(vhost string, complain func(*topology.Queue, Place) 
 // quorumCritical is /api/health/checks/node-is-quorum-critical: would a queue lose its majority without this node,
 // or have one that waits for a replica that has not caught up? A group with no queue yet counts: the next one may
 // come into it.
-func (s *Server) quorumCritical(w http.ResponseWriter, r *http.Request, _ params) {
-	h, self := s.cfg.Health(), s.cfg.Nodes.Self()
+func (s *healthAPI) quorumCritical(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+	h, self := s.health(), s.nodes.Self()
 	if h.Members == 1 {
-		reply(w, http.StatusOK, map[string]any{"status": "ok", "reason": "single node cluster"})
-		return
+		return api.Reply(w, map[string]any{"status": "ok", "reason": "single node cluster"})
 	}
 	var critical []uint64
-	sights := s.clusterViews(r.Context())
-	for _, g := range s.groupStatuses(sights) {
+	sights := s.queueGroups.clusterViews(r.Context())
+	for _, g := range s.queueGroups.groupStatuses(sights) {
 		if g.needs(self) {
 			critical = append(critical, g.ID)
 		}
@@ -231,35 +270,32 @@ func (s *Server) quorumCritical(w http.ResponseWriter, r *http.Request, _ params
 	for _, id := range critical {
 		if !used[id] {
 			name := fmt.Sprintf("queue group %d", id)
-			list = append(list, troubled{name, name, "(not applicable)", "process"})
+			list = append(list, affectedQueue{name, name, "(not applicable)", "process"})
 		}
 	}
 	if h.MetadataAtEdge || metadataNeeds(self, h, sights) {
-		list = append(list, troubled{"rabbitmq_metadata", "rabbitmq_metadata", "(not applicable)", "process"})
+		list = append(list, affectedQueue{"rabbitmq_metadata", "rabbitmq_metadata", "(not applicable)", "process"})
 	}
 	if len(list) > 0 {
-		unhealthy(w, "There are quorum queues that would lose their quorum if the target node is shut down", map[string]any{"queues": list})
-		return
+		return unhealthy("There are quorum queues that would lose their quorum if the target node is shut down", map[string]any{"queues": list})
 	}
-	healthy(w)
+	return healthy(w)
 }
 
 // leaderless is /api/health/checks/quorum-queues-without-elected-leaders/..., of a vhost or all, and of
 // names that match a pattern or all. A queue with no replica here counts as led while a majority of them runs.
-func (s *Server) leaderless(w http.ResponseWriter, _ *http.Request, p params) {
+func (s *healthAPI) leaderless(w http.ResponseWriter, _ *http.Request, p api.Params) error {
 	names, err := pattern.Compile(p["pattern"])
 	if err != nil {
-		badRequest(w, err.Error())
-		return
+		return api.BadRequest(err.Error())
 	}
 	list := s.replicated(p["vhost"], func(q *topology.Queue, place Place) bool {
 		return names.Match(q.Name) && (place.Leader == "" || len(place.Online) <= len(place.Members)/2)
 	})
 	if len(list) > 0 {
-		unhealthy(w, "Detected quorum queues without an elected leader", map[string]any{"queues": list})
-		return
+		return unhealthy("Detected quorum queues without an elected leader", map[string]any{"queues": list})
 	}
-	healthy(w)
+	return healthy(w)
 }
 
 // alarm is a node's shortage.
@@ -279,43 +315,45 @@ func (n *Node) alarms() (list []alarm) {
 }
 
 // alarmsCheck is /api/health/checks/alarms, and local-alarms: 503 while any node is short, or this one.
-func (s *Server) alarmsCheck(local bool) handler {
+func (s *healthAPI) alarmsCheck(local bool) api.Handler {
 	where := "in the cluster"
 	if local {
 		where = "on the node"
 	}
-	return func(w http.ResponseWriter, r *http.Request, _ params) {
+	return func(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 		list := []alarm{}
-		for _, n := range s.nodes(r.Context()) {
-			if !local || n.Name == s.cfg.Nodes.Self() {
+		for _, n := range s.nodeAPI.allNodes(r.Context()) {
+			if !local || n.Name == s.nodes.Self() {
 				list = append(list, n.alarms()...)
 			}
 		}
 		if len(list) > 0 {
-			unhealthy(w, "There are alarms in effect "+where, map[string]any{"alarms": list})
-			return
+			return unhealthy("There are alarms in effect "+where, map[string]any{"alarms": list})
 		}
-		healthy(w)
+		return healthy(w)
 	}
 }
 
 // nodeCheck is /api/healthchecks/node and .../{node}, which older tools ask: does it run, without alarms?
-func (s *Server) nodeCheck(w http.ResponseWriter, r *http.Request, p params) {
-	name := cmp.Or(p["node"], s.cfg.Nodes.Self())
-	nodes := s.nodes(r.Context())
+func (s *healthAPI) nodeCheck(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	name := cmp.Or(p["node"], s.nodes.Self())
+	nodes := s.nodeAPI.allNodes(r.Context())
 	i := slices.IndexFunc(nodes, func(n Node) bool { return n.Name == name })
 	switch {
 	case i < 0:
-		missing(w)
+		return api.ErrMissing
 	case !nodes[i].Running:
-		unhealthy(w, "nodedown", nil)
+		return unhealthy("nodedown", nil)
 	case len(nodes[i].alarms()) > 0:
 		var resources []string
 		for _, a := range nodes[i].alarms() {
 			resources = append(resources, a.Resource)
 		}
-		unhealthy(w, "resource alarm(s) in effect:["+strings.Join(resources, ",")+"]", nil)
+		return unhealthy("resource alarm(s) in effect:["+strings.Join(resources, ",")+"]", nil)
 	default:
-		healthy(w)
+		return healthy(w)
 	}
 }
+
+// status is the response of a health check.
+type status map[string]any

@@ -15,6 +15,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/management/definitions"
+	"github.com/warrenmq/warren/broker/management/internal/transfer"
 	"github.com/warrenmq/warren/broker/management/spec"
 )
 
@@ -263,7 +264,7 @@ func TestImportWarningHeadersAreBounded(t *testing.T) {
 		shovels = append(shovels, fmt.Sprintf(`{"vhost":"/","component":"shovel","name":"s%d","value":%s}`, n, shovelValue(`"src-exchange-key":"k"`)))
 	}
 	warnings := w.warnings(`POST /api/definitions {"parameters":[` + strings.Join(shovels, ",") + `]}`)
-	if len(warnings) > 2*maxWarningBytes || !strings.Contains(warnings, "more warning(s) are in the node's log") {
+	if len(warnings) > 2*transfer.MaxWarningBytes || !strings.Contains(warnings, "more warning(s) are in the node's log") {
 		t.Errorf("the Warning headers are:\n%s", warnings)
 	}
 }
@@ -271,6 +272,7 @@ func TestImportWarningHeadersAreBounded(t *testing.T) {
 func TestTheCommandLineImportsMoreThanTheHTTPBodyLimit(t *testing.T) {
 	w := newWorld(t)
 	w.server.cfg.MaxBodyBytes = 10
+	w.rewire()
 	w.steps([]step{{`POST /api/definitions {"vhosts":[{"name":"v"}]}`, 204, ""}, {`PUT /api/vhosts/v {"description":"long"}`, 400, "size limit"}})
 }
 

@@ -2,44 +2,49 @@ package management
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
 func TestEveryRouteRefusesAmbiguousInput(t *testing.T) {
 	w := newWorld(t)
 	variable := regexp.MustCompile(`\{\w+\}`)
-	for _, r := range w.server.served {
-		x, request := routeUsages[r.method+" "+r.pattern], r.method+" "+variable.ReplaceAllString(r.pattern, "x")
+	for _, r := range w.server.gate.Endpoints() {
+		request := r.Method + " " + variable.ReplaceAllString(r.Pattern, "x")
 		refused := func(suffix, reason string) { w.steps([]step{{request + suffix, 400, reason}}) }
 		refused("?name=a&name=b", "more than once")
 		refused("?name=100%", "malformed")
-		if r.method != get && r.need != loggingIn {
+		if r.Method != http.MethodGet && r.Tag != api.LoggingIn {
 			refused("?dry_run=true", "unknown query parameter")
 		}
-		for name := range strings.FieldsSeq(x.query) {
+		for name := range strings.FieldsSeq(r.Query) {
 			if name != "columns" && name != "watch" {
 				refused("?"+name+"=1&"+name+"=0", "more than once")
 			}
-			if r.method != get {
+			if r.Method != http.MethodGet {
 				refused("?"+name+"=", name)
 			}
 		}
-		if r.method == del || (x.selects && x.body != "") {
+		if r.Method == http.MethodDelete || (r.Selects && r.Body != "") {
 			refused(` {"dry_run":true}`, "unknown field")
-			for field := range strings.FieldsSeq(x.body) {
+			for field := range strings.FieldsSeq(r.Body) {
 				name, kind, _ := strings.Cut(field, ":")
 				refused(fmt.Sprintf(` {%q:1,%[1]q:2}`, name), "more than once")
-				if strings.HasSuffix(kind, "!") || r.tag() == "warren" {
+				if strings.HasSuffix(kind, "!") || tagOf(&r) == "warren" {
 					refused(fmt.Sprintf(` {%q:null}`, name), "empty or null")
 				}
 			}
 		}
-		if r.method == del {
-			for _, name := range variable.FindAllString(r.pattern, -1) {
-				path := variable.ReplaceAllString(strings.Replace(r.pattern, name, "", 1), "x")
-				if other, _ := w.server.router.find(path); other != nil && other.methods[del] != nil {
+		if r.Method == http.MethodDelete {
+			for _, name := range variable.FindAllString(r.Pattern, -1) {
+				path := variable.ReplaceAllString(strings.Replace(r.Pattern, name, "", 1), "x")
+				if strings.Contains(w.server.gate.AllowedMethods(httptest.NewRequest(http.MethodDelete, path, nil)), http.MethodDelete) {
 					w.steps([]step{{"DELETE " + path, 400, "segment of the path is empty"}})
 				}
 			}
@@ -83,4 +88,12 @@ func TestHabitsOfExistingClientsAreAccepted(t *testing.T) {
 		{`POST /api/warren/queues/%2F/q/messages/delete {"filter":{},"state":"","after":0,"limit":5}`, 200, `"done":4`},
 		{`DELETE /api/queues/%2F/q/contents/ {"vhost":"/","name":"q","mode":"purge"}`, 204, ""},
 	})
+}
+
+func FuzzPathsNeverPanic(f *testing.F) {
+	for _, path := range []string{"/api/queues/%2F", "//", "/%", "", "/api/queues/%2F/%00"} {
+		f.Add(path)
+	}
+	g := newWorld(f).server.gate
+	f.Fuzz(func(_ *testing.T, path string) { g.AllowedMethods(&http.Request{URL: &url.URL{RawPath: path}}) })
 }

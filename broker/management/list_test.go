@@ -5,21 +5,21 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
 // Each column of each list is what the whole objects have there, and lists can be sorted by it.
 func TestColumnsAreMembersOfTheWhole(t *testing.T) {
-	w := inhabited(t)
-	var of = usageByRoute()
-	for _, r := range w.server.served {
-		if r.method != http.MethodGet || !strings.HasPrefix(of["GET "+r.pattern].query, listing) {
+	w := populatedWorld(t)
+	for _, r := range w.server.gate.Endpoints() {
+		if r.Method != http.MethodGet || !strings.HasPrefix(r.Query, api.Listing) {
 			continue
 		}
-		path := r.example() + map[bool]string{true: "&", false: "?"}[strings.Contains(r.example(), "?")]
+		path := examplePath(r) + map[bool]string{true: "&", false: "?"}[strings.Contains(examplePath(r), "?")]
 		var whole, part []map[string]any
 		_, body := w.do("GET " + path)
 		if err := json.Unmarshal([]byte(body), &whole); err != nil {
@@ -70,7 +70,7 @@ func TestColumnsAreMembersOfTheWhole(t *testing.T) {
 }
 
 func TestBindingsAndPermissionsAreFoundByWhatTheyConnect(t *testing.T) {
-	w := inhabited(t)
+	w := populatedWorld(t)
 	w.steps([]step{
 		{`POST /api/bindings/%2F/e/x/q/q1 {"routing_key":"order.17"}`, 201, ""},
 		{"GET /api/exchanges/%2F/x/bindings/source?page=1&name=r.17&columns=routing_key", 200,
@@ -84,16 +84,4 @@ func TestBindingsAndPermissionsAreFoundByWhatTheyConnect(t *testing.T) {
 		{"GET /api/permissions?page=1&name=^u$&use_regex=true&columns=user", 200, `"items":[{"user":"u"},{"user":"u"}]`},
 		{"GET /api/users/u/topic-permissions?page=1&name=x&columns=exchange", 200, `"items":[{"exchange":"x"}]`},
 	})
-}
-
-// What the broker has is read, and never written to.
-func TestColumnsWithinColumnsLeaveTheObjectAsItIs(t *testing.T) {
-	one := struct {
-		Definition map[string]any `json:"definition"`
-	}{map[string]any{"a": 1, "b": 2}}
-	columns := project(reflect.ValueOf(&one), []string{"definition", "definition.a"}).(map[string]any)
-	columns["definition"].(map[string]any)["c"] = 3
-	if len(one.Definition) != 2 {
-		t.Errorf("the object is now %v", one.Definition)
-	}
 }

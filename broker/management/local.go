@@ -2,9 +2,9 @@ package management
 
 import (
 	"context"
-	"encoding/json"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
@@ -44,7 +44,7 @@ type Local interface {
 
 // Answer responds to a query from any node's Server. It returns nil if the query is unknown or for another node.
 func (s *Server) Answer(ctx context.Context, request []byte) []byte {
-	r := nodequery.Responder{Node: s.cfg.Nodes.Self(), Observer: s.cfg.Observer, Publishers: s.cfg.Local.Publishers, Objects: s.localObjects, Logger: s.logger}
+	r := nodequery.Responder{Node: s.cfg.Nodes.Self(), Observer: s.cfg.Observer, Publishers: s.cfg.Local.Publishers, Objects: s.localObjects, Logger: s.cfg.Logger}
 	return r.Respond(ctx, request)
 }
 
@@ -53,56 +53,39 @@ func (s *Server) localObjects(ctx context.Context, req *nodequery.Request) (list
 	local := s.cfg.Local
 	switch req.Kind {
 	case nodequery.Connections:
-		list = objects(s, local.Connections(req.Name, s.cfg.Observer.Second(ctx), &req.Ranges))
+		list = api.Objects(s.cfg.Logger, local.Connections(req.Name, s.cfg.Observer.Second(ctx), &req.Ranges))
 	case nodequery.Owners:
-		list = objects(s, local.Owners(req.Owners))
+		list = api.Objects(s.cfg.Logger, local.Owners(req.Owners))
 	case nodequery.Channels:
-		list = objects(s, local.Channels(req.Name, s.cfg.Observer.Second(ctx), &req.Ranges))
+		list = api.Objects(s.cfg.Logger, local.Channels(req.Name, s.cfg.Observer.Second(ctx), &req.Ranges))
 	case nodequery.Sessions:
-		list = objects(s, local.Sessions(req.Name))
+		list = api.Objects(s.cfg.Logger, local.Sessions(req.Name))
 	case nodequery.Consumers:
-		list = objects(s, local.Consumers(req.Name))
+		list = api.Objects(s.cfg.Logger, local.Consumers(req.Name))
 	case nodequery.Memory:
-		list = objects(s, []Memory{local.Memory()})
+		list = api.Objects(s.cfg.Logger, []Memory{local.Memory()})
 	case nodequery.Node:
-		list = objects(s, []Node{s.ownNode(ctx, &req.Ranges)})
+		list = api.Objects(s.cfg.Logger, []Node{s.nodeAPI.localNode(ctx, &req.Ranges)})
 	case nodequery.ClusterView:
-		list = objects(s, []Sight{local.Sight()})
+		list = api.Objects(s.cfg.Logger, []Sight{local.Sight()})
 	case nodequery.Workers:
-		list = objects(s, s.ownWorkers())
+		list = api.Objects(s.cfg.Logger, s.links.LocalReports())
 	case nodequery.Audit:
-		list = append(s.changes.all(), s.byClients.all()...)
+		list = s.audit.Lines()
 	case nodequery.Log:
-		list = objects(s, []logJSON{s.ownLog(req.After, req.Lines)})
+		list = api.Objects(s.cfg.Logger, []logJSON{s.nodeAPI.localLog(req.After, req.Lines)})
 	case nodequery.Stuck:
-		list = objects(s, []stuckJSON{s.ownStuck(ctx, req)})
+		list = api.Objects(s.cfg.Logger, []stuckJSON{s.stuck.localStuck(ctx, req)})
 	case nodequery.Tracing:
-		return nil, s.applyTracing(req)
+		return nil, s.vhosts.applyTracing(req)
 	case nodequery.AdminCommand:
-		list = objects(s, []adminCommandResult{s.runAdminCommand(Order(req.Command), req.Value)})
+		list = api.Objects(s.cfg.Logger, []adminCommandResult{s.nodeAPI.runAdminCommand(Order(req.Command), req.Value)})
 	case nodequery.Rebalance:
-		s.transferLeaders(req.Leaders)
+		s.rebalancer.transferLeaders(req.Leaders)
 	case nodequery.Attempts, nodequery.AttemptSources, nodequery.ResetAttempts:
-		list = s.ownAttempts(req.Kind)
+		list = s.attempts.Local(req.Kind)
 	default:
 		return nil, false
 	}
 	return list, true
-}
-
-// objects encodes each element of a list as JSON.
-func objects[T any](s *Server, list []T) (all [][]byte) {
-	for i := range list {
-		b, err := json.Marshal(&list[i])
-		if err != nil {
-			s.logger.Warn("cannot encode object as JSON; omitting it from the response", "error", err)
-			continue
-		}
-		all = append(all, b)
-	}
-	return all
-}
-
-func (s *Server) nodeClient() nodequery.Client {
-	return nodequery.Client{Broadcast: s.cfg.Clients.AskAll, Logger: s.logger}
 }

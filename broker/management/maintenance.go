@@ -3,25 +3,26 @@ package management
 import (
 	"errors"
 	"net/http"
+
+	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
 // maintainNode puts the node that the path names into maintenance, or takes it out: it does so
 // itself, whichever node was asked.
-func (s *Server) maintainNode(drained bool) handler {
+func (s *nodeAPI) maintainNode(drained bool) api.Handler {
 	what := "node.revive"
 	if drained {
 		what = "node.drain"
 	}
-	return func(w http.ResponseWriter, r *http.Request, p params) {
-		if !s.hasNode(w, p) {
-			return
+	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
+		if err := s.checkNode(p); err != nil {
+			return err
 		}
-		s.audit(r, what, "node", p["node"]) // first: it may take a while, and be done although it fails here
-		if err := s.cfg.Nodes.Maintain(r.Context(), p["node"], drained); err != nil {
-			unavailable(w, err)
-			return
+		s.audit.Record(r, what, "node", p["node"]) // first: it may take a while, and be done although it fails here
+		if err := s.nodes.Maintain(r.Context(), p["node"], drained); err != nil {
+			return api.Unavailable(err)
 		}
-		done(w, false)
+		return api.Done(w, false)
 	}
 }
 
@@ -32,21 +33,21 @@ var (
 )
 
 // forgetNode removes a node that is down from the cluster; its replicas are made elsewhere.
-func (s *Server) forgetNode(w http.ResponseWriter, r *http.Request, p params) {
-	if !s.hasNode(w, p) {
-		return
+func (s *nodeAPI) forgetNode(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if err := s.checkNode(p); err != nil {
+		return err
 	}
 	force := r.URL.Query().Get("force") == "true"
-	s.audit(r, "node.forget", "node", p["node"], "force", force)
-	err := s.cfg.Nodes.ForgetNode(r.Context(), p["node"], force)
+	s.audit.Record(r, "node.forget", "node", p["node"], "force", force)
+	err := s.nodes.ForgetNode(r.Context(), p["node"], force)
 	switch {
 	case err == nil:
-		done(w, false)
+		return api.Done(w, false)
 	case errors.Is(err, ErrRuns):
-		reply(w, http.StatusConflict, problem{"conflict", err.Error()})
+		return api.NewError(http.StatusConflict, "conflict", err.Error())
 	case errors.Is(err, ErrNeeded):
-		reply(w, http.StatusPreconditionFailed, problem{"precondition_failed", err.Error()})
+		return api.NewError(http.StatusPreconditionFailed, "precondition_failed", err.Error())
 	default:
-		unavailable(w, err)
+		return api.Unavailable(err)
 	}
 }

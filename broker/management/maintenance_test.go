@@ -82,7 +82,7 @@ func TestOrders(t *testing.T) {
 		}
 	}
 	// Another node's question, as it arrives.
-	if answers := nodequery.Collect[adminCommandResult](t.Context(), w.server.nodeClient(), nodequery.Request{Kind: nodequery.AdminCommand, Name: "n1", Command: string(RotateLog)}); len(answers) != 1 || answers[0].Refusal != "" {
+	if answers := nodequery.Collect[adminCommandResult](t.Context(), w.server.nodeAPI.peers, nodequery.Request{Kind: nodequery.AdminCommand, Name: "n1", Command: string(RotateLog)}); len(answers) != 1 || answers[0].Refusal != "" {
 		t.Errorf("%+v", answers)
 	}
 }

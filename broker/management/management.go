@@ -1,8 +1,14 @@
 // Package management implements RabbitMQ's HTTP API: its paths, JSON, status codes and error texts.
 //
 // It reaches the rest of the broker only through the interfaces in Config, and knows nothing about
-// sockets or replication. Every route declares the access level that its caller needs. Requests that
-// arrive through the Operator handler have full access.
+// sockets or replication. Requests that arrive through the Operator handler have full access.
+//
+// Each resource is a type with its own dependencies and its own route table, and wiring.go lists them all. A route
+// declares its tag and its virtual host check, which internal/api enforces before the handler runs. reference.txt has a
+// line of documentation for each route.
+//
+// New resources go under internal/. The resources in this package use its exported types, which are released and so
+// cannot move.
 package management
 
 import (
@@ -12,158 +18,38 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/management/audit"
-	"github.com/warrenmq/warren/broker/policy"
-	"github.com/warrenmq/warren/broker/restore"
+	"github.com/warrenmq/warren/broker/management/definitions"
+	"github.com/warrenmq/warren/broker/management/internal/accounts"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/management/internal/links"
+	"github.com/warrenmq/warren/broker/management/internal/transfer"
+	"github.com/warrenmq/warren/broker/management/internal/watch"
 	"github.com/warrenmq/warren/broker/topology"
-	"github.com/warrenmq/warren/broker/worker"
 )
 
-// Definitions are the cluster's vhosts, exchanges, queues and bindings. They are
-// broker/core's.
-type Definitions interface {
-	View(func(*topology.Topology))
-	Apply(ctx context.Context, c topology.Command) (topology.Result, error)
-	// Current makes View, and Access, show all that any node has shown before. It fails without a majority.
-	Current(ctx context.Context) error
-}
-
-// Access is the cluster's users and what they may do. A change is visible on
-// every live node when it returns.
-type Access interface {
-	Users() []auth.User
-	User(name string) (auth.User, bool)
-	// PutUser makes a user or replaces one, but for its limits.
-	PutUser(ctx context.Context, u auth.User) error
-	DeleteUser(ctx context.Context, name string) error
-
-	Permissions() []auth.Permission
-	SetPermission(ctx context.Context, p auth.Permission) error
-	ClearPermission(ctx context.Context, user, vhost string) error
-
-	TopicPermissions() []auth.TopicPermission
-	SetTopicPermission(ctx context.Context, p auth.TopicPermission) error
-	// ClearTopicPermission is for all exchanges of the vhost when exchange is "".
-	ClearTopicPermission(ctx context.Context, user, vhost, exchange string) error
-
-	UserLimits(user string) map[string]int64
-	SetUserLimits(ctx context.Context, user string, limits map[string]int64) error
-}
-
-// Queues are all queues of the cluster, wherever they are led.
-type Queues interface {
-	// Place is what this node knows; it asks nobody.
-	Place(q *topology.Queue) Place
-	core.QueueAdmin
-}
-
-// Clients are the connections of all nodes.
-type Clients interface {
-	// AskAll puts a question to the Servers of all nodes, this one's included, and returns what
-	// they answer (Answer).
-	AskAll(ctx context.Context, question []byte) [][]byte
-	// CloseConnection tells whether there was one of that name.
-	CloseConnection(ctx context.Context, name, reason string) bool
-}
-
-// Nodes are the nodes of the cluster.
-type Nodes interface {
-	Self() string
-	Names() []string // all of them, also those that do not run
-	// Groups are the queue groups, and what shall be of them.
-	Groups() []GroupPlan
-	// ClusterID is what tells the cluster from any other.
-	ClusterID() string
-	// Maintain drains a node, whichever it is, or revives it, and returns when that is done.
-	Maintain(ctx context.Context, node string, drained bool) error
-	// ForgetNode removes a node from the cluster: ErrRuns, or ErrNeeded, unless it is forced.
-	ForgetNode(ctx context.Context, node string, force bool) error
-}
-
-// RabbitMQVersion is the release that Warren is like, for those that look for one.
-const RabbitMQVersion = "4.2.0"
-
-// Config is what a Server works with. Fields without a default are required.
-type Config struct {
-	Definitions Definitions
-	Access      Access
-	Queues      Queues
-	Clients     Clients
-	Nodes       Nodes
-	Replicas    Replicas
-	Balancer    Balancer
-	Dialer      Dialer
-	Messages    Messages
-	Health      func() Health // of this node
-	Observer    Observer      // of what it serves
-	Local       Local
-	MQTT        MQTT             // optional
-	Capture     CaptureFunc      // for backups; optional
-	Cut         CutFunc          // replaces Capture for backups of several queues; optional
-	Restore     *restore.Service // optional
-	Firehose    Firehose         // optional
-	// Workers returns the supervisor of shovels and federation links, or nil while the node starts. It is optional.
-	Workers func() *worker.Supervisor
-
-	Authenticator Authenticator
-	// Penalty takes the time that a refused login costs, before it is answered; nil: none.
-	Penalty func(http.ResponseWriter, *http.Request)
-	Login   Login
-	Restrictions
-	Attempts  *auth.Attempts    // to log in on this node, here and elsewhere; nil: only here
-	Passwords auth.PasswordRule // of new ones
-	Settings  []Setting         // that this node was started with
-
-	// Core configures the rules for declaring, binding, purging and deleting, and is optional. The Server sets
-	// its Definitions, ReviseQueues, CallTimeout and Logger.
-	Core core.Config
-	// Door is used if Dialer is nil.
-	//
-	// Deprecated: Use Dialer.
-	Door Dialer
-
-	// DefaultQueueType is that of queues in virtual hosts that are made without one: "classic".
-	DefaultQueueType string
-	// ReviseQueues lets a PUT change the arguments of the queue that is there, as topology.Revise says.
-	ReviseQueues bool
-
-	ClusterTags    map[string]string // until the global parameter says others
-	NodeTags       map[string]string
-	MaxBodyBytes   int64         // of a request: 20 MB
-	SessionTimeout time.Duration // after which the page forgets who has logged in; 0: it does not
-
-	Version         string        // Warren's: "dev"
-	RabbitMQVersion string        // that clients compare with: "4.2.0"
-	ClusterName     string        // "warren"
-	Timeout         time.Duration // of one request: 10 s
-	Logger          *slog.Logger  // slog.Default()
-}
-
-// Server answers HTTP requests under /api.
+// Server serves HTTP requests under /api.
 type Server struct {
-	cfg       Config
-	logger    *slog.Logger
-	router    router
-	served    []route
-	index     queueIndex
-	snapshots snapshotCache
-	streams   atomic.Int32 // of events
-	refusals  auth.Refusals
+	cfg Config
 
-	changes   auditLog // by operators
-	byClients auditLog
-	ofClients *slog.Logger // their lines
-}
-
-// route is a method of a pattern, and the right that it needs.
-type route struct {
-	method, pattern string
-	need            accessLevel
+	// The parts that are used outside their routes, such as for queries from other nodes.
+	audit       *auditlog.Log
+	gate        *api.Gate
+	attempts    *accounts.Attempts
+	links       *links.API
+	importer    *transfer.Import
+	nodeAPI     *nodeAPI
+	queueGroups *groupAPI
+	rebalancer  *rebalanceAPI
+	vhosts      *vhostAPI
+	stuck       *stuckAPI
+	login       *loginAPI
+	queues      *queueAPI
 }
 
 // New makes a Server.
@@ -179,7 +65,7 @@ func New(cfg Config) (*Server, error) {
 	cfg.RabbitMQVersion = cmp.Or(cfg.RabbitMQVersion, RabbitMQVersion)
 	cfg.ClusterName = cmp.Or(cfg.ClusterName, "warren")
 	cfg.DefaultQueueType = cmp.Or(cfg.DefaultQueueType, "classic")
-	cfg.MaxBodyBytes = cmp.Or(cfg.MaxBodyBytes, maxBodyBytes)
+	cfg.MaxBodyBytes = cmp.Or(cfg.MaxBodyBytes, api.DefaultMaxBodyBytes)
 	cfg.Timeout = cmp.Or(cfg.Timeout, 10*time.Second)
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
@@ -193,40 +79,79 @@ func New(cfg Config) (*Server, error) {
 	if cfg.Attempts == nil {
 		cfg.Attempts = new(auth.Attempts)
 	}
-	s := &Server{cfg: cfg, logger: cfg.Logger, ofClients: cfg.Logger.With("category", "definitions")}
-	s.routes()
+	s := &Server{cfg: cfg}
+	if err := s.wire(); err != nil {
+		return nil, err
+	}
 	return s, nil
 }
 
 // ServeHTTP handles a request within Config.Timeout. Event streams, backups and restores have no time limit.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Path == eventsPath || strings.TrimSuffix(r.URL.Path, "/") == backupPath || r.URL.Path == restoreMessagesPath {
-		s.router.ServeHTTP(w, r)
+	if r.URL.Path == watch.Path || strings.TrimSuffix(r.URL.Path, "/") == backupPath || r.URL.Path == transfer.RestoreMessagesPath {
+		s.gate.ServeHTTP(w, r)
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), s.cfg.Timeout)
 	defer cancel()
 	r = r.WithContext(ctx)
 	r.Body = http.MaxBytesReader(w, r.Body, s.bodyLimit(r))
-	s.router.ServeHTTP(w, r)
+	s.gate.ServeHTTP(w, r)
 }
 
-// apply carries out a change of the definitions and answers the request if that fails. Something may
-// have changed then, too, as a queue is defined that is not ready yet.
-func (s *Server) apply(w http.ResponseWriter, r *http.Request, c topology.Command) (topology.Result, bool) {
-	result, err := s.cfg.Definitions.Apply(r.Context(), c)
-	if errors.Is(err, policy.ErrPending) { // the change is stored, but the caller audits only a success
-		what, attrs := audit.Command(c)
-		s.audit(r, what, attrs...)
-	}
-	if err != nil {
-		failed(w, err)
-	}
-	return result, err == nil
+// Operator answers as ServeHTTP does, to whoever may open the control socket: it may do
+// everything, and need not say who it is.
+func (s *Server) Operator() http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		s.ServeHTTP(w, r.WithContext(api.WithCaller(r.Context(), &api.Caller{From: "control socket", Operator: true})))
+	})
 }
 
-// hasVHost says whether a vhost exists.
-func (s *Server) hasVHost(name string) (ok bool) {
-	s.cfg.Definitions.View(func(t *topology.Topology) { ok = t.VHost(name) != nil })
-	return ok
+// CaughtUp reports whether this node is a caught-up voter in every queue group that it should
+// hold. It is false while any group has no leader, because the next node of a rolling restart or
+// replacement may have that group's last copy.
+func (s *Server) CaughtUp(ctx context.Context) bool { return s.queueGroups.caughtUp(ctx) }
+
+// Monitors wraps h so that it requires the monitoring tag.
+func (s *Server) Monitors(h http.Handler) http.Handler { return s.gate.Require(api.Monitoring, h) }
+
+// ImportFrom imports a file that the node's configuration names. With keepExisting, existing objects are
+// left unchanged. If some entries fail, each is logged, and the error is a *definitions.ImportError.
+func (s *Server) ImportFrom(ctx context.Context, name string, file []byte, keepExisting bool) error {
+	_, err := s.importer.As(ctx, api.ConfigurationCaller(name), definitions.Config{KeepExisting: keepExisting}, file)
+	return err
+}
+
+// ClientChanged audits a change by a messaging client. Its log lines have a category, so that they can be filtered out.
+func (s *Server) ClientChanged(i *core.Info, c topology.Change) { s.audit.RecordClient(i, c) }
+
+// Made is what the configuration of a node has made.
+type Made struct {
+	Definitions []topology.Command
+	Users       []auth.User
+	Permissions []auth.Permission
+}
+
+// Configured is audit for this node's configuration.
+func (s *Server) Configured(m Made) {
+	c := api.ConfigurationCaller(s.cfg.Nodes.Self())
+	for _, made := range m.Definitions {
+		what, attrs := audit.Command(made)
+		s.audit.RecordAs(c, what, attrs...)
+	}
+	for _, u := range m.Users {
+		s.audit.RecordAs(c, audit.PutEvent("user", false), audit.UserAttrs(&u)...)
+	}
+	for _, p := range m.Permissions {
+		s.audit.RecordAs(c, "permission.created", audit.PermissionAttrs(&p)...)
+	}
+}
+
+// bodyLimit returns the maximum size of a request's body. As in RabbitMQ, the limit of the
+// HTTP API does not apply to an import with the command line on the node's own host.
+func (s *Server) bodyLimit(r *http.Request) int64 {
+	if strings.HasPrefix(r.URL.Path, "/api/definitions") {
+		return s.importer.Limit(r)
+	}
+	return s.cfg.MaxBodyBytes
 }

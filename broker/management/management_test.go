@@ -46,7 +46,7 @@ type world struct {
 	node         Node
 	health       Health
 	place        Place
-	replicas     shelf
+	replicas     fakeReplicas
 	leaderless   bool  // no queue has a leader
 	unready      error // of what is defined all the same
 	groups       []GroupPlan
@@ -249,6 +249,13 @@ func (w *world) Names() []string {
 }
 func (w *world) ClusterID() string { return "c1" }
 
+// rewire applies changes of server.cfg. It clears the server's own state, such as its audit events.
+func (w *world) rewire() {
+	if err := w.server.wire(); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
 // do sends a request; "METHOD path body".
 func (w *world) do(request string) (int, string) {
 	w.t.Helper()
@@ -274,6 +281,8 @@ func (w *world) steps(list []step) {
 		}
 	}
 }
+
+const basicChallenge = `Basic realm="RabbitMQ Management"`
 
 const objectNotFound = `{"error":"Object Not Found","reason":"Not Found"}`
 
@@ -301,7 +310,7 @@ func TestVHosts(t *testing.T) {
 	if want := []string{"c1: vhost 'a/b' is deleted"}; !slices.Equal(w.closed, want) {
 		t.Errorf("closed %q, want %q", w.closed, want)
 	}
-	if !w.server.traces("a/b") {
+	if !w.server.vhosts.traces("a/b") {
 		t.Error("PUT with tracing did not turn the firehose on")
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"math"
 	"net/http"
 
+	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
@@ -40,9 +41,9 @@ func (m *Memory) classes() map[string]any {
 }
 
 // nodeMemory is /api/nodes/{node}/memory, in bytes or in parts of a hundred.
-func (s *Server) nodeMemory(relative bool) handler {
-	return func(w http.ResponseWriter, r *http.Request, p params) {
-		for _, m := range nodequery.Collect[Memory](r.Context(), s.nodeClient(), nodequery.Request{Kind: nodequery.Memory}) {
+func (s *nodeAPI) nodeMemory(relative bool) api.Handler {
+	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
+		for _, m := range nodequery.Collect[Memory](r.Context(), s.peers, nodequery.Request{Kind: nodequery.Memory}) {
 			if m.Node != p["node"] {
 				continue
 			}
@@ -56,18 +57,18 @@ func (s *Server) nodeMemory(relative bool) handler {
 				all["strategy"] = "rss"
 				all["total"] = map[string]uint64{"rss": m.Total, "allocated": m.Allocated, "erlang": m.Allocated - min(m.Allocated, m.AllocatedUnused)}
 			}
-			replyOne(w, r, map[string]any{"memory": all})
-			return
+			return api.ReplyOne(w, r, map[string]any{"memory": all})
 		}
-		missing(w)
+		return api.ErrMissing
 	}
 }
 
 // nodeTables is /api/nodes/{node}/memory/ets and what is below it: a node has no tables of Erlang's.
-func (s *Server) nodeTables(w http.ResponseWriter, r *http.Request, p params) {
-	if s.hasNode(w, p) {
-		replyOne(w, r, map[string]string{"ets_tables_memory": "no_tables"})
+func (s *nodeAPI) nodeTables(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if err := s.checkNode(p); err != nil {
+		return err
 	}
+	return api.ReplyOne(w, r, map[string]string{"ets_tables_memory": "no_tables"})
 }
 
 // percentage is at least 1 of what is there, as in RabbitMQ.

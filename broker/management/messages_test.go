@@ -14,6 +14,7 @@ func withBroker(t *testing.T) (*world, *coretest.Broker) {
 	t.Helper()
 	w, b := newWorld(t), coretest.New(t)
 	w.server.cfg.Dialer, w.server.cfg.Definitions = direct.New(coretest.Run(t, b.Config())), b
+	w.rewire()
 	for _, name := range []string{"q", "full"} {
 		if _, err := b.Apply(t.Context(), topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: name, Durable: true}}); err != nil {
 			t.Fatal(err)

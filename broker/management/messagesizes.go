@@ -4,6 +4,7 @@ import (
 	"math"
 	"net/http"
 
+	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/stats"
 )
 
@@ -33,7 +34,7 @@ func classesOf(counts, bounds []uint64) []class {
 }
 
 // messageSizes are those, in bytes, of the messages that clients have published, on all nodes since they have started.
-func (s *Server) messageSizes(w http.ResponseWriter, r *http.Request, _ params) {
-	sum := s.totals(r.Context(), stats.Ranges{}).Sizes
-	replyList(w, r, classesOf(sum.Classes[:], stats.SizeBounds[:]))
+func (s *overviewAPI) messageSizes(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+	sum := clusterTotals(r.Context(), s.peers, stats.Ranges{}).Sizes
+	return api.ReplyList(w, r, classesOf(sum.Classes[:], stats.SizeBounds[:]))
 }

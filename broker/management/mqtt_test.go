@@ -3,10 +3,12 @@ package management
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/management/internal/mqtt"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/mqttstate/memstore"
 )
@@ -35,13 +37,13 @@ const retainedPath, sessionsPath = "/api/warren/mqtt/retained/%2F", "/api/warren
 
 func TestRetainedMessages(t *testing.T) {
 	w := newWorld(t)
-	long := "x" + strings.Repeat("é", retainedPreviewBytes)
+	long := "x" + strings.Repeat("é", mqtt.RetainedPreviewBytes)
 	w.retain("a/b", long)
 	w.retain("a/c/", "\xff")
 	w.retain("$SYS/x", "y")
 	w.steps([]step{
 		{"GET " + retainedPath + "?columns=topic", 200, `[{"topic":"$SYS/x"},{"topic":"a/b"},{"topic":"a/c/"}]`},
-		{"GET " + retainedPath + "?columns=payload&topic_filter=a/%2B", 200, `[{"payload":"` + long[:retainedPreviewBytes-1] + `"}]`},
+		{"GET " + retainedPath + "?columns=payload&topic_filter=a/%2B", 200, `[{"payload":"` + long[:mqtt.RetainedPreviewBytes-1] + `"}]`},
 		{"GET " + retainedPath + "?page=1&name=sys", 200, `"filtered_count":1`},
 		{"GET " + retainedPath + "?topic_filter=a%23", 400, "wildcard"},
 		{"GET " + retainedPath + "/a%2Fb", 200, long},
@@ -57,13 +59,13 @@ func TestRetainedMessages(t *testing.T) {
 
 func TestMQTTSessions(t *testing.T) {
 	w := newWorld(t)
-	for i := range sessionsPerLock + 1 {
+	for i := range mqtt.SessionsPerLock + 1 {
 		w.openSession(fmt.Sprint("z", i))
 	}
 	s := w.openSession("a/b")
 	w.applyMQTT(mqttstate.Update{Key: s.Key, Generation: s.Generation, Join: []mqttstate.Share{{Name: "g", Filter: "f"}}})
 	w.steps([]step{
-		{"GET " + sessionsPath + "?page=1&page_size=1", 200, fmt.Sprint(`"total_count":`, sessionsPerLock+2)},
+		{"GET " + sessionsPath + "?page=1&page_size=1", 200, fmt.Sprint(`"total_count":`, mqtt.SessionsPerLock+2)},
 		{"GET " + sessionsPath + "?page=1&name=a/b", 200, `"connected":true,"node":"n1","user":"owner"`},
 		{"GET " + sessionsPath + "?page=1&name=a/b", 200, `"shared_subscriptions":["$share/g/f"]`},
 		{"DELETE " + sessionsPath + "/a%2Fb", 204, ""},
@@ -88,19 +90,19 @@ func TestMQTTRoutesCheckPermissions(t *testing.T) {
 			t.Errorf("%s %s: %d %s, want %d %s", method, path, recorder.Code, got, code, body)
 		}
 	}
-	expect(get, sessionsPath, 401, "")
+	expect(http.MethodGet, sessionsPath, 401, "")
 	w.steps([]step{{`PUT /api/permissions/%2F/u {"configure":"","write":"","read":""}`, 201, ""}})
-	expect(get, retainedPath, 401, "")
-	expect(del, retainedPath+"/open%2Fa", 401, "")
-	expect(get, sessionsPath+"?columns=client_id,user", 200, `[{"client_id":"mine"},{"client_id":"other"}]`)
+	expect(http.MethodGet, retainedPath, 401, "")
+	expect(http.MethodDelete, retainedPath+"/open%2Fa", 401, "")
+	expect(http.MethodGet, sessionsPath+"?columns=client_id,user", 200, `[{"client_id":"mine"},{"client_id":"other"}]`)
 	w.steps([]step{
 		{`PUT /api/permissions/%2F/u {"configure":"mine","write":".*","read":".*"}`, 204, ""},
 		{`PUT /api/topic-permissions/%2F/u {"exchange":"amq.topic","write":"^open\\.","read":"^open\\."}`, 201, ""},
 	})
-	expect(get, retainedPath+"?columns=topic", 200, `[{"topic":"open/a"}]`)
-	expect(get, retainedPath+"/secret%2Fa", 401, "")
-	expect(del, retainedPath+"/secret%2Fa", 401, "")
-	expect(del, retainedPath+"/open%2Fa", 204, "")
-	expect(del, sessionsPath+"/other", 401, "")
-	expect(del, sessionsPath+"/mine", 204, "")
+	expect(http.MethodGet, retainedPath+"?columns=topic", 200, `[{"topic":"open/a"}]`)
+	expect(http.MethodGet, retainedPath+"/secret%2Fa", 401, "")
+	expect(http.MethodDelete, retainedPath+"/secret%2Fa", 401, "")
+	expect(http.MethodDelete, retainedPath+"/open%2Fa", 204, "")
+	expect(http.MethodDelete, sessionsPath+"/other", 401, "")
+	expect(http.MethodDelete, sessionsPath+"/mine", 204, "")
 }

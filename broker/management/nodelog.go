@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
@@ -19,27 +20,25 @@ type logJSON struct {
 	Next  uint64   `json:"next"`  // with it as "after" the answer has what came since
 }
 
-func (s *Server) ownLog(after uint64, most int) logJSON {
+func (s *nodeAPI) localLog(after uint64, most int) logJSON {
 	j := logJSON{}
-	j.Lines, j.Next = s.cfg.Local.Log(after, most)
+	j.Lines, j.Next = s.local.Log(after, most)
 	fillList(&j.Lines)
 	return j
 }
 
 // nodeLog is the end of a node's log, from any node.
-func (s *Server) nodeLog(w http.ResponseWriter, r *http.Request, p params) {
+func (s *nodeAPI) nodeLog(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	query := r.URL.Query()
-	after, wrong1 := queryNumber(query, "after", 0, 1<<63)
-	lines, wrong2 := queryNumber(query, "lines", logLines, logLinesMax)
+	after, wrong1 := api.QueryNumber(query, "after", 0, 1<<63)
+	lines, wrong2 := api.QueryNumber(query, "lines", logLines, logLinesMax)
 	if wrong1+wrong2 != "" {
-		badRequest(w, cmp.Or(wrong1, wrong2))
-		return
+		return api.BadRequest(cmp.Or(wrong1, wrong2))
 	}
-	for _, j := range nodequery.Collect[logJSON](r.Context(), s.nodeClient(), nodequery.Request{Kind: nodequery.Log, Name: p["node"], After: after, Lines: int(lines)}) {
+	for _, j := range nodequery.Collect[logJSON](r.Context(), s.peers, nodequery.Request{Kind: nodequery.Log, Name: p["node"], After: after, Lines: int(lines)}) {
 		query.Set("after", strconv.FormatUint(j.Next, 10))
-		w.Header().Set("Link", "<?"+query.Encode()+following)
-		reply(w, http.StatusOK, j)
-		return
+		w.Header().Set("Link", "<?"+query.Encode()+api.NextLinkSuffix)
+		return api.Reply(w, j)
 	}
-	missing(w)
+	return api.ErrMissing
 }

@@ -1,7 +1,6 @@
 package management
 
 import (
-	"net/http"
 	"slices"
 	"strings"
 )
@@ -29,15 +28,11 @@ func SameHost(a, b string) bool {
 	return shortA != "" && strings.EqualFold(shortA, shortB) && (domainA == "" || domainB == "" || strings.EqualFold(domainA, domainB))
 }
 
-// ofNode lets a handler find the node of its path by both names.
-func (s *Server) ofNode(h handler) handler {
-	return func(w http.ResponseWriter, r *http.Request, p params) {
-		if names := s.cfg.Nodes.Names(); !slices.Contains(names, p["node"]) {
-			meant := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !IsCalled(name, p["node"]) })
-			if len(meant) == 1 {
-				p["node"] = meant[0]
-			}
-		}
-		h(w, r, p)
+// resolveNode returns the only node that a name can refer to, or else the name unchanged.
+func resolveNode(nodes []string, name string) string {
+	matches := slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return !IsCalled(node, name) })
+	if len(matches) == 1 {
+		return matches[0]
 	}
+	return name
 }

@@ -8,10 +8,71 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/stats"
 )
+
+// nodeAPI serves the state of nodes and runs admin commands on them.
+type nodeAPI struct {
+	audit    *auditlog.Log
+	peers    nodequery.Client
+	nodes    Nodes
+	observer Observer
+	local    Local
+	settings []Setting
+}
+
+func (s *nodeAPI) routes() []api.Route {
+	return []api.Route{
+		{Match: "GET /api/nodes", Tag: api.Monitoring, Handler: s.listNodes, Query: api.Listing + api.Sampling, Response: []Node{}},
+		{Match: "GET /api/nodes/{node}", Tag: api.Monitoring, Handler: s.getNode, Query: "columns " + api.Sampling, Response: Node{}},
+		{
+			Match: "GET /api/nodes/{node}/memory", Tag: api.Monitoring,
+			Handler: s.nodeMemory(false), Query: "columns", Response: map[string]map[string]any{},
+		},
+		{
+			Match: "GET /api/nodes/{node}/memory/relative", Tag: api.Monitoring,
+			Handler: s.nodeMemory(true), Query: "columns", Response: map[string]map[string]any{},
+		},
+		{Match: "GET /api/config/effective", Tag: api.Administrator, Handler: s.environment, Response: "", Media: "text/plain"},
+		{Match: "GET /api/warren/nodes/{node}/log", Tag: api.Administrator, Handler: s.nodeLog, Query: "after lines", Response: logJSON{}},
+		{Match: "PUT /api/warren/nodes/{node}/maintenance", Tag: api.Administrator, Handler: s.maintainNode(true)},
+		{Match: "DELETE /api/warren/nodes/{node}/maintenance", Tag: api.Administrator, Handler: s.maintainNode(false)},
+		{Match: "DELETE /api/warren/nodes/{node}", Tag: api.Administrator, Handler: s.forgetNode, Query: "force"},
+		{Match: "DELETE /api/reset /api/reset/{node}", Tag: api.Administrator, Handler: s.resetStatistics},
+		{Match: "GET /api/warren/status", Tag: api.Administrator, Handler: s.status, Response: map[string]any{}},
+		{
+			Match: "PUT /api/warren/nodes/{node}/log/level", Tag: api.Administrator,
+			Handler: s.adminCommand(SetLogLevel, true), Body: "value:string!",
+		},
+		{Match: "POST /api/warren/nodes/{node}/log/rotation", Tag: api.Administrator, Handler: s.adminCommand(RotateLog, false)},
+		{
+			Match: "PUT /api/warren/nodes/{node}/limits/memory", Tag: api.Administrator,
+			Handler: s.adminCommand(SetWatermark, true), Body: "value:string!",
+		},
+		{
+			Match: "PUT /api/warren/nodes/{node}/limits/disk", Tag: api.Administrator,
+			Handler: s.adminCommand(SetDiskFreeLimit, true), Body: "value:string!",
+		},
+		{
+			Match: "POST /api/warren/nodes/{node}/gc /api/warren/nodes/{node}/collection", Tag: api.Administrator,
+			Handler: s.adminCommand(FreeMemory, false),
+		},
+		{Match: "PUT /api/warren/nodes/{node}/suspension", Tag: api.Administrator, Handler: s.adminCommand(SuspendListeners, false)},
+		{Match: "DELETE /api/warren/nodes/{node}/suspension", Tag: api.Administrator, Handler: s.adminCommand(ResumeListeners, false)},
+		{
+			Match: "GET /api/nodes/{node}/memory/ets /api/nodes/{node}/memory/ets/relative /api/nodes/{node}/memory/ets/{filter}",
+			Tag:   api.Monitoring, Handler: s.nodeTables, Query: "columns", Response: map[string]string{},
+		},
+		{
+			Match: "GET /api/nodes/{node}/memory/ets/{filter}/relative", Tag: api.Monitoring,
+			Handler: s.nodeTables, Query: "columns", Response: map[string]string{},
+		},
+	}
+}
 
 // Node is what a node says of itself.
 type Node struct {
@@ -133,16 +194,16 @@ type Context struct {
 	Options     string `json:"cowboy_opts"` // of its server, as an Erlang term
 }
 
-// ownNode is this one, with its samples.
-func (s *Server) ownNode(ctx context.Context, r *stats.Ranges) Node {
-	n, now := s.cfg.Local.Node()
+// localNode is this one, with its samples.
+func (s *nodeAPI) localNode(ctx context.Context, r *stats.Ranges) Node {
+	n, now := s.local.Node()
 	for _, name := range auth.DefaultMechanisms() {
 		n.AuthMechanisms = append(n.AuthMechanisms, named{name, "SASL " + name, true})
 	}
 	n.ExchangeTypes, n.EnabledPlugins = exchangeTypes(), slices.Sorted(slices.Values(append(PluginNames(), n.EnabledPlugins...)))
 	n.fill()
-	machine := s.cfg.Observer.Machine(ctx, now, r)
-	churn := s.cfg.Observer.Totals(ctx, r).Churn
+	machine := s.observer.Machine(ctx, now, r)
+	churn := s.observer.Totals(ctx, r).Churn
 	n.More = statsOf(observe.NodeSchema, &machine, r, stats.NodeStats)
 	for name, value := range statsOf(stats.ChurnSchema, &churn, r, stats.Lengths) {
 		n.More[name] = value
@@ -167,12 +228,12 @@ func fillList[T any](lists ...*[]T) {
 	}
 }
 
-// nodes are all nodes of the cluster by name; one that does not answer is not running.
-func (s *Server) nodes(ctx context.Context) []Node { return s.sampledNodes(ctx, stats.Ranges{}) }
+// allNodes are all nodes of the cluster by name; one that does not answer is not running.
+func (s *nodeAPI) allNodes(ctx context.Context) []Node { return s.sampledNodes(ctx, stats.Ranges{}) }
 
-func (s *Server) sampledNodes(ctx context.Context, asked stats.Ranges) []Node {
-	list := nodequery.Collect[Node](ctx, s.nodeClient(), nodequery.Request{Kind: nodequery.Node, Ranges: asked})
-	for _, name := range s.cfg.Nodes.Names() {
+func (s *nodeAPI) sampledNodes(ctx context.Context, asked stats.Ranges) []Node {
+	list := nodequery.Collect[Node](ctx, s.peers, nodequery.Request{Kind: nodequery.Node, Ranges: asked})
+	for _, name := range s.nodes.Names() {
 		if !slices.ContainsFunc(list, func(n Node) bool { return n.Name == name }) {
 			n := Node{Name: name, Type: "disc"}
 			n.fill()
@@ -183,22 +244,23 @@ func (s *Server) sampledNodes(ctx context.Context, asked stats.Ranges) []Node {
 	return list
 }
 
-func (s *Server) listNodes(w http.ResponseWriter, r *http.Request, _ params) {
-	if asked, ok := ranges(w, r); ok {
-		replyList(w, r, s.sampledNodes(r.Context(), asked))
+func (s *nodeAPI) listNodes(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+	asked, err := ranges(r)
+	if err != nil {
+		return err
 	}
+	return api.ReplyList(w, r, s.sampledNodes(r.Context(), asked))
 }
 
-func (s *Server) getNode(w http.ResponseWriter, r *http.Request, p params) {
-	asked, ok := ranges(w, r)
-	if !ok {
-		return
+func (s *nodeAPI) getNode(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	asked, err := ranges(r)
+	if err != nil {
+		return err
 	}
 	for _, n := range s.sampledNodes(r.Context(), asked) {
 		if n.Name == p["node"] {
-			replyOne(w, r, n)
-			return
+			return api.ReplyOne(w, r, n)
 		}
 	}
-	missing(w)
+	return api.ErrMissing
 }

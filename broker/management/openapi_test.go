@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/watch"
 	"github.com/warrenmq/warren/broker/management/spec"
 )
 
@@ -37,8 +39,8 @@ func (d apiDocument) at(path ...string) any {
 	return v
 }
 
-func (d apiDocument) operation(r route) map[string]any {
-	o, _ := d.at("paths", r.pattern, strings.ToLower(r.method)).(map[string]any)
+func (d apiDocument) operation(r api.Endpoint) map[string]any {
+	o, _ := d.at("paths", r.Pattern, strings.ToLower(r.Method)).(map[string]any)
 	return o
 }
 
@@ -120,48 +122,43 @@ func TestTheDocumentIsOpenAPIAndHasEveryRoute(t *testing.T) {
 	if d["openapi"] != "3.1.0" || d.at("info", "title") == nil || d.at("info", "version") == nil {
 		t.Errorf("it begins with %v %v", d["openapi"], d["info"])
 	}
-	operations, templates, used := make(map[string]route), make(map[string]string), make(map[string]bool)
-	of := usageByRoute()
-	for _, r := range w.server.served {
+	operations, templates, used := make(map[string]api.Endpoint), make(map[string]string), make(map[string]bool)
+	for _, r := range w.server.gate.Endpoints() {
 		o := d.operation(r)
 		if o["summary"] == nil || o["summary"] == "" {
-			t.Errorf("%s %s is not described", r.method, r.pattern)
+			t.Errorf("%s %s is not described", r.Method, r.Pattern)
 			continue
 		}
 		id := o["operationId"].(string)
 		if twin, twice := operations[id]; twice || id == "" {
-			t.Errorf("%s %s is called %q, as %s is", r.method, r.pattern, id, twin.pattern)
+			t.Errorf("%s %s is called %q, as %s is", r.Method, r.Pattern, id, twin.Pattern)
 		}
 		operations[id] = r
-		template := regexp.MustCompile(`{\w+}`).ReplaceAllString(r.pattern, "{}")
-		if twin := templates[template]; twin != "" && twin != r.pattern {
-			t.Errorf("%s and %s are the same path", twin, r.pattern)
+		template := regexp.MustCompile(`{\w+}`).ReplaceAllString(r.Pattern, "{}")
+		if twin := templates[template]; twin != "" && twin != r.Pattern {
+			t.Errorf("%s and %s are the same path", twin, r.Pattern)
 		}
-		templates[template] = r.pattern
+		templates[template] = r.Pattern
 		parameters := d.parameters(o)
 		for _, p := range parameters {
 			used[p] = true
 		}
 		var variables []string
-		for _, name := range variable.FindAllStringSubmatch(r.pattern, -1) {
+		for _, name := range variable.FindAllStringSubmatch(r.Pattern, -1) {
 			variables = append(variables, "path "+name[1])
 		}
 		if got := slices.DeleteFunc(slices.Clone(parameters), func(p string) bool { return !strings.HasPrefix(p, "path ") }); !slices.Equal(got, variables) {
-			t.Errorf("%s %s has the variables %v", r.method, r.pattern, got)
+			t.Errorf("%s %s has the variables %v", r.Method, r.Pattern, got)
 		}
 		slices.Sort(parameters)
 		if len(slices.Compact(parameters)) != len(o["parameters"].([]any)) {
-			t.Errorf("%s %s has a parameter twice: %v", r.method, r.pattern, parameters)
+			t.Errorf("%s %s has a parameter twice: %v", r.Method, r.Pattern, parameters)
 		}
-		if answers := of[r.method+" "+r.pattern].answer; r.method == http.MethodGet && answers == nil {
-			t.Errorf("%s does not say what it answers", r.pattern)
+		if r.Method == http.MethodGet && r.Response == nil {
+			t.Errorf("%s does not say what it answers", r.Pattern)
 		}
-		delete(of, r.method+" "+r.pattern)
 	}
-	for _, r := range slices.Sorted(maps.Keys(of)) {
-		t.Errorf("usages has %s, which is not served", r)
-	}
-	for name := range queryParameters {
+	for name := range api.QueryParameters {
 		if !used["query "+name] && !used["header "+name] {
 			t.Errorf("no route takes %s", name)
 		}
@@ -186,15 +183,15 @@ func (d apiDocument) checkReferences(t *testing.T, v any) {
 }
 
 func TestAnswersFitTheirSchemas(t *testing.T) {
-	w := inhabited(t)
+	w := populatedWorld(t)
 	d := documented(t, w)
-	for _, r := range w.server.served {
-		if r.method != http.MethodGet || r.pattern == eventsPath || r.pattern == backupPath || r.pattern == "/api/config/effective" {
+	for _, r := range w.server.gate.Endpoints() {
+		if r.Method != http.MethodGet || r.Pattern == watch.Path || r.Pattern == backupPath || r.Pattern == "/api/config/effective" {
 			continue
 		}
 		o := d.operation(r)
 		for _, query := range []string{"", "page=1", "lengths_age=5&lengths_incr=1&msg_rates_age=5&msg_rates_incr=1"} {
-			path, begin := r.example(), "?"
+			path, begin := examplePath(r), "?"
 			if strings.Contains(path, "?") {
 				begin = "&"
 			}
@@ -218,10 +215,10 @@ func TestAnswersFitTheirSchemas(t *testing.T) {
 
 // What takes a group of parameters refuses them when they make no sense; what does not passes them over.
 func TestRoutesTakeTheParametersThatTheDocumentHas(t *testing.T) {
-	w := inhabited(t)
+	w := populatedWorld(t)
 	d := documented(t, w)
-	for _, r := range w.server.served {
-		if r.method != http.MethodGet || r.pattern == eventsPath {
+	for _, r := range w.server.gate.Endpoints() {
+		if r.Method != http.MethodGet || r.Pattern == watch.Path {
 			continue
 		}
 		parameters := d.parameters(d.operation(r))
@@ -229,10 +226,10 @@ func TestRoutesTakeTheParametersThatTheDocumentHas(t *testing.T) {
 			"page": {"page=0", "page and page_size must be positive"}, "lengths_age": {"lengths_age=5&lengths_incr=0", "Invalid range parameters"},
 			"limit": {"limit=none", "limit must be a whole number"},
 		} {
-			path, _, _ := strings.Cut(r.example(), "?")
+			path, _, _ := strings.Cut(examplePath(r), "?")
 			_, body := w.do("GET " + path + "?" + c.query)
 			if takes, has := strings.Contains(body, c.refusal), slices.Contains(parameters, "query "+name); takes != has {
-				t.Errorf("%s takes %s: %v, in the document: %v", r.pattern, name, takes, has)
+				t.Errorf("%s takes %s: %v, in the document: %v", r.Pattern, name, takes, has)
 			}
 		}
 	}
@@ -247,18 +244,18 @@ func TestRoutesTakeTheBodiesThatTheDocumentHas(t *testing.T) {
 	}
 	bad := map[string]any{"boolean": "perhaps", "integer": "many", "array": 5, "object": 5, "string": map[string]any{"a": 5}}
 	missing := regexp.MustCompile(`key_missing,'?([\w-]+)|(tags)_not_present`)
-	w := inhabited(t)
+	w := populatedWorld(t)
 	d := documented(t, w)
-	for _, r := range w.server.served {
-		if r.method == http.MethodGet || r.pattern == "/api/login" {
+	for _, r := range w.server.gate.Endpoints() {
+		if r.Method == http.MethodGet || r.Pattern == "/api/login" {
 			continue
 		}
-		path := r.example()
-		send := func(body string) (int, string) { return inhabited(t).do(r.method + " " + path + " " + body) }
+		path := examplePath(r)
+		send := func(body string) (int, string) { return populatedWorld(t).do(r.Method + " " + path + " " + body) }
 		_, answer := send("{")
 		body, documented := d.operation(r)["requestBody"].(map[string]any)
 		if takes := strings.Contains(answer, "not_json") || strings.Contains(answer, "failed_to_parse_json"); takes != documented {
-			t.Errorf("%s %s takes a body: %v, in the document: %v", r.method, r.pattern, takes, documented)
+			t.Errorf("%s %s takes a body: %v, in the document: %v", r.Method, r.Pattern, takes, documented)
 		}
 		if !documented {
 			continue
@@ -272,7 +269,7 @@ func TestRoutesTakeTheBodiesThatTheDocumentHas(t *testing.T) {
 			lacking = append(lacking, name[1]+name[2])
 		}
 		if got := schema["required"].([]any); fmt.Sprint(got) != fmt.Sprint(lacking) {
-			t.Errorf("%s %s wants %v, in the document: %v", r.method, r.pattern, lacking, got)
+			t.Errorf("%s %s wants %v, in the document: %v", r.Method, r.Pattern, lacking, got)
 		}
 		kindOf := func(name string) string {
 			kinds, _ := properties[name].(map[string]any)["type"].([]any)
@@ -297,7 +294,7 @@ func TestRoutesTakeTheBodiesThatTheDocumentHas(t *testing.T) {
 				t.Fatal(err)
 			}
 			if code, answer := send(string(text)); code != http.StatusBadRequest {
-				t.Errorf("%s %s %s: %d %s", r.method, path, text, code, answer)
+				t.Errorf("%s %s %s: %d %s", r.Method, path, text, code, answer)
 			}
 		}
 	}

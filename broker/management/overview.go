@@ -4,11 +4,40 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/parameters"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 )
+
+// overviewAPI serves cluster-wide totals.
+type overviewAPI struct {
+	defs                   api.Catalog
+	peers                  nodequery.Client
+	nodes                  api.NodeSet
+	observer               Observer
+	operatorPoliciesClosed bool
+	defaultQueueType       string
+	nodeTags               map[string]string
+	version                string
+	rabbitMQVersion        string
+	clients                *clientAPI
+	globals                *parameters.Globals
+	queues                 *queueAPI
+	nodeAPI                *nodeAPI
+}
+
+func (s *overviewAPI) routes() []api.Route {
+	return []api.Route{
+		{
+			Match: "GET /api/overview", Tag: api.Management,
+			Handler: s.overview, Query: "columns disable_stats enable_queue_totals " + api.Sampling, Response: overviewJSON{},
+		},
+		{Match: "GET /api/warren/message-sizes", Tag: api.Monitoring, Handler: s.messageSizes, Query: api.Listing, Response: []class{}},
+	}
+}
 
 // overviewJSON is the cluster at a glance. RabbitMQ's clients insist on most of it.
 type overviewJSON struct {
@@ -34,7 +63,7 @@ type overviewJSON struct {
 	Node              string            `json:"node"`
 	ObjectTotals      objectTotals      `json:"object_totals"`
 	*activityJSON
-	*wholeJSON
+	*nodeListenersJSON
 }
 
 // activityJSON is left out of an overview without statistics.
@@ -45,8 +74,8 @@ type activityJSON struct {
 	EventQueue   int         `json:"statistics_db_event_queue"` // nothing waits to be counted
 }
 
-// wholeJSON is for callers who may know of all nodes.
-type wholeJSON struct {
+// nodeListenersJSON is for callers who may know of all nodes.
+type nodeListenersJSON struct {
 	Listeners []Listener `json:"listeners"`
 	Contexts  []Context  `json:"contexts"`
 }
@@ -67,24 +96,24 @@ type objectTotals struct {
 	Queues      int `json:"queues"`
 }
 
-func (s *Server) overview(w http.ResponseWriter, r *http.Request, _ params) {
-	asked, ok := ranges(w, r)
-	if !ok {
-		return
+func (s *overviewAPI) overview(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+	asked, err := ranges(r)
+	if err != nil {
+		return err
 	}
-	global, basic := s.cfg.Observer.Retention()
-	ctx, query, caller := r.Context(), r.URL.Query(), callerOf(r.Context())
+	global, basic := s.observer.Retention()
+	ctx, query, caller := r.Context(), r.URL.Query(), api.CallerOf(r.Context())
 	o := overviewJSON{
-		ManagementVersion: s.cfg.RabbitMQVersion, RatesMode: "basic", ProductVersion: s.cfg.Version, ProductName: "Warren",
+		ManagementVersion: s.rabbitMQVersion, RatesMode: "basic", ProductVersion: s.version, ProductName: "Warren",
 		Retention:     retentionJSON{ages(global), ages(basic), []int64{}},
-		ExchangeTypes: exchangeTypes(), RabbitMQVersion: s.cfg.RabbitMQVersion, ClusterName: s.clusterName(),
-		ClusterTags: s.clusterTags(), NodeTags: s.cfg.NodeTags,
-		ErlangVersion: "n/a", ErlangFullVersion: "n/a", CryptoLibVersion: "Go crypto", SupportStatus: "supported", DefaultQueueType: s.cfg.DefaultQueueType,
-		OperatorUpdates: !s.cfg.Restrictions.OperatorPolicies, Node: s.cfg.Nodes.Self(),
+		ExchangeTypes: exchangeTypes(), RabbitMQVersion: s.rabbitMQVersion, ClusterName: s.globals.ClusterName(),
+		ClusterTags: s.globals.ClusterTags(), NodeTags: s.nodeTags,
+		ErlangVersion: "n/a", ErlangFullVersion: "n/a", CryptoLibVersion: "Go crypto", SupportStatus: "supported", DefaultQueueType: s.defaultQueueType,
+		OperatorUpdates: !s.operatorPoliciesClosed, Node: s.nodes.Self(),
 		DisableStats: query.Get("disable_stats") == "true", EnableQueueTotals: query.Get("enable_queue_totals") == "true",
 	}
-	visible := s.vhosts(caller.learnsOf)
-	sum := s.totals(ctx, asked)
+	visible := s.defs.VHosts(caller.CanSeeVHost)
+	sum := clusterTotals(ctx, s.peers, asked)
 	o.ObjectTotals = s.countObjects(ctx, visible, &sum)
 	if !o.DisableStats {
 		a := &activityJSON{ChurnRates: statsOf(stats.ChurnSchema, &sum.Churn, &asked, stats.Lengths)}
@@ -93,14 +122,14 @@ func (s *Server) overview(w http.ResponseWriter, r *http.Request, _ params) {
 		a.MessageStats = messageStats(&all, &asked)
 		o.activityJSON = a
 	}
-	if caller.monitors() {
-		o.wholeJSON = &wholeJSON{Listeners: []Listener{}, Contexts: []Context{}}
-		for _, n := range s.nodes(ctx) {
+	if caller.CanMonitor() {
+		o.nodeListenersJSON = &nodeListenersJSON{Listeners: []Listener{}, Contexts: []Context{}}
+		for _, n := range s.nodeAPI.allNodes(ctx) {
 			o.Listeners = append(o.Listeners, n.Listeners...)
 			o.Contexts = append(o.Contexts, n.Contexts...)
 		}
 	}
-	replyOne(w, r, o)
+	return api.ReplyOne(w, r, o)
 }
 
 func ages(keep stats.Retention) (list []int64) {
@@ -128,9 +157,9 @@ type totals struct {
 }
 
 // totals adds up what the nodes say.
-func (s *Server) totals(ctx context.Context, asked stats.Ranges) totals {
+func clusterTotals(ctx context.Context, peers nodequery.Client, asked stats.Ranges) totals {
 	sum := totals{VHosts: make(map[string]*observe.VHost)}
-	for _, a := range s.nodeClient().Query(ctx, nodequery.Request{Kind: nodequery.Totals, Ranges: asked}) {
+	for _, a := range peers.Query(ctx, nodequery.Request{Kind: nodequery.Totals, Ranges: asked}) {
 		t := &a.Totals
 		sum.Churn.Add(&t.Churn)
 		sum.Connections += t.Connections
@@ -160,19 +189,19 @@ func (t *totals) of(vhosts []string) (sum observe.VHost) {
 }
 
 // countObjects counts what the caller may know of.
-func (s *Server) countObjects(ctx context.Context, vhosts []string, all *totals) objectTotals {
+func (s *overviewAPI) countObjects(ctx context.Context, vhosts []string, all *totals) objectTotals {
 	n := objectTotals{Connections: all.Connections, Channels: all.Channels, Consumers: all.Consumers}
-	s.cfg.Definitions.View(func(t *topology.Topology) {
-		names := s.index.names(t)
+	s.defs.View(func(t *topology.Topology) {
+		names := s.queues.index.names(t)
 		for _, vhost := range vhosts {
-			n.Queues += len(of(names, vhost))
+			n.Queues += len(inVHost(names, vhost))
 			n.Exchanges += t.ExchangeCount(vhost)
 		}
 	})
-	if caller := callerOf(ctx); !caller.monitors() {
+	if caller := api.CallerOf(ctx); !caller.CanMonitor() {
 		n.Connections, n.Channels, n.Consumers = 0, 0, 0
-		for _, c := range s.connections(ctx, nil) {
-			if caller.sees(c.User) {
+		for _, c := range s.clients.connections(ctx, nil) {
+			if caller.CanSeeUser(c.User) {
 				n.Connections++
 				n.Channels += c.Channels
 			}

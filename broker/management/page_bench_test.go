@@ -24,9 +24,9 @@ func manyQueues(b *testing.B, count int) *world {
 }
 
 func (w *world) clearSnapshots() {
-	w.server.snapshots.mu.Lock()
-	defer w.server.snapshots.mu.Unlock()
-	w.server.snapshots.list = nil
+	w.server.queues.snapshots.mu.Lock()
+	defer w.server.queues.snapshots.mu.Unlock()
+	w.server.queues.snapshots.list = nil
 }
 
 // BenchmarkPageByLengths shows that the time goes with the length of the page, not with that of the list.
@@ -104,7 +104,7 @@ func BenchmarkPageOf100000Queues(b *testing.B) {
 			for i := 0; b.Loop(); i++ {
 				w.clearSnapshots()
 				if name == "Anew" {
-					w.server.index = queueIndex{}
+					w.server.queues.index = queueIndex{}
 				}
 				if name == "Changed" {
 					q := topology.Queue{VHost: "/", Name: fmt.Sprint("new", i), Durable: true, Group: 1}

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
 func TestParameters(t *testing.T) {
@@ -64,7 +66,8 @@ func TestCallersAreToldWhoTheyAre(t *testing.T) {
 		}
 	}
 	w.server.cfg.Restrictions.Passwords = true
-	if got := w.form("/api/login", "username=m&password=m"); !strings.Contains(got, basicAuthDisabled) {
+	w.rewire()
+	if got := w.form("/api/login", "username=m&password=m"); !strings.Contains(got, api.BasicAuthDisabled) {
 		t.Errorf("where passwords count for nothing: %s", got)
 	}
 }
@@ -88,8 +91,8 @@ func TestProtectedUsersAreNotChangedOverHTTP(t *testing.T) {
 	w.addUser("p", "protected")
 	w.addUser("u", "")
 	for request, want := range map[string]string{
-		"PUT /api/users/p " + `{"password":"x","tags":""}`: guardedText,
-		"DELETE /api/users/p":                              guardedText,
+		"PUT /api/users/p " + `{"password":"x","tags":""}`: "Protected users cannot be modified via the HTTP API",
+		"DELETE /api/users/p":                              "Protected users cannot be modified via the HTTP API",
 		`POST /api/users/bulk-delete {"users":["p","u"]}`:  "",
 	} {
 		if got := w.as("admin", request).Body.String(); !strings.Contains(got, want) {

@@ -88,7 +88,7 @@ func merge(t *topology.Topology, old, came []queueName) []queueName {
 func within(all []queueName, vhosts []string) []queueName {
 	parts, length := make([][]queueName, len(vhosts)), 0
 	for i, vhost := range vhosts {
-		parts[i] = of(all, vhost)
+		parts[i] = inVHost(all, vhost)
 		length += len(parts[i])
 	}
 	switch {
@@ -100,8 +100,8 @@ func within(all []queueName, vhosts []string) []queueName {
 	return slices.Concat(parts...)
 }
 
-// of cuts out those of a vhost.
-func of(list []queueName, vhost string) []queueName {
+// inVHost cuts out those of a vhost.
+func inVHost(list []queueName, vhost string) []queueName {
 	first, _ := slices.BinarySearchFunc(list, vhost, func(q queueName, v string) int { return cmp.Compare(q.vhost, v) })
 	n, _ := slices.BinarySearchFunc(list[first:], vhost, func(q queueName, v string) int {
 		if q.vhost == v {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/queue"
@@ -19,71 +20,64 @@ import (
 // A page is selected from the queue names alone (queueindex.go, queuesort.go). Only the queues on the
 // page are then described, with current statistics.
 
-func (s *Server) listQueues(w http.ResponseWriter, r *http.Request, p params) {
-	asked, ok := s.rangesOfList(w, r, p)
-	if !ok {
-		return
+func (s *queueAPI) listQueues(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	asked, err := ranges(r)
+	if err != nil {
+		return err
 	}
 	query := r.URL.Query()
 	if query.Get("page") != "" {
-		s.pageQueues(w, r, p, asked)
-		return
+		return s.pageQueues(w, r, p, asked)
 	}
 	ctx, sort, shown := r.Context(), query.Get("sort"), listOptionsOf(r, asked)
 	if _, isStatistic := nodequery.LookupColumn(sort, &asked); !isStatistic || (shown.figures && sort != nodequery.HeadColumn) {
-		replyList(w, r, s.describeQueues(ctx, s.queueNames(ctx, p), shown))
-		return
+		return api.ReplyList(w, r, s.describeQueues(ctx, s.queueNames(ctx, p), shown))
 	}
-	names, err := s.sortedQueueNames(ctx, sort, s.visible(ctx, p), asked) // the list itself may not have the column
+	names, err := s.sortedQueueNames(ctx, sort, s.defs.Visible(ctx, p), asked) // the list itself may not have the column
 	if err != nil {
-		failed(w, err)
-		return
+		return err
 	}
-	names = cut(names, pageJSON{Page: 1, PageSize: len(names)}, query.Get("sort_reverse") == "true")
-	reply(w, http.StatusOK, projected(s.describeQueues(ctx, names, shown), query.Get("columns")))
+	names = api.PageItems(names, api.PageJSON{Page: 1, PageSize: len(names)}, query.Get("sort_reverse") == "true")
+	return api.Reply(w, api.Projected(s.describeQueues(ctx, names, shown), query.Get("columns")))
 }
 
-func (s *Server) pageQueues(w http.ResponseWriter, r *http.Request, p params, asked stats.Ranges) {
+func (s *queueAPI) pageQueues(w http.ResponseWriter, r *http.Request, p api.Params, asked stats.Ranges) error {
 	ctx, query := r.Context(), r.URL.Query()
-	match, err := nameFilter(ctx, query.Get("name"), query.Get("use_regex") == "true")
+	match, err := api.NameFilter(ctx, query.Get("name"), query.Get("use_regex") == "true")
 	if err != nil {
-		reply(w, http.StatusBadRequest, problem{"invalid_pagination_parameters", err.Error()})
-		return
+		return api.NewError(http.StatusBadRequest, "invalid_pagination_parameters", err.Error())
 	}
 	sort := query.Get("sort")
 	if sort == "name" || sort == "vhost" {
 		sort = ""
 	}
-	names, err := s.sortedQueueNames(ctx, sort, s.visible(ctx, p), asked)
+	names, err := s.sortedQueueNames(ctx, sort, s.defs.Visible(ctx, p), asked)
 	if err != nil {
-		failed(w, err)
-		return
+		return err
 	}
 	total := len(names)
 	if match != nil {
 		names = slices.DeleteFunc(slices.Clone(names), func(q queueName) bool { return !match(q.name) })
 		if err := ctx.Err(); err != nil { // an expression stops matching when the request ends
-			failed(w, fmt.Errorf("filtering the queues did not finish in time; use a simpler expression: %w", err))
-			return
+			return fmt.Errorf("filtering the queues did not finish in time; use a simpler expression: %w", err)
 		}
 	}
-	page, refusal := pageOf(query, len(names), total)
-	if refusal != nil {
-		reply(w, http.StatusBadRequest, refusal)
-		return
+	page, err := api.PageOf(query, len(names), total)
+	if err != nil {
+		return err
 	}
-	names = cut(names, page, query.Get("sort_reverse") == "true")
-	replyPage(w, r, page, s.describeQueues(ctx, names, listOptionsOf(r, asked)))
+	names = api.PageItems(names, page, query.Get("sort_reverse") == "true")
+	return api.ReplyPage(w, r, page, s.describeQueues(ctx, names, listOptionsOf(r, asked)))
 }
 
 // queueNames are those that a list shows, by vhost and name. They are for reading only.
-func (s *Server) queueNames(ctx context.Context, p params) []queueName {
-	return within(s.allQueueNames(), s.visible(ctx, p))
+func (s *queueAPI) queueNames(ctx context.Context, p api.Params) []queueName {
+	return within(s.allQueueNames(), s.defs.Visible(ctx, p))
 }
 
 // allQueueNames are those of all virtual hosts.
-func (s *Server) allQueueNames() (all []queueName) {
-	s.cfg.Definitions.View(func(t *topology.Topology) { all = s.index.names(t) })
+func (s *queueAPI) allQueueNames() (all []queueName) {
+	s.defs.View(func(t *topology.Topology) { all = s.index.names(t) })
 	return all
 }
 
@@ -102,7 +96,7 @@ type listOptions struct {
 // queues when all is, but not again and again for who watches it.
 func readsHeads(r *http.Request, queues int) bool {
 	columns := r.URL.Query().Get("columns")
-	return (columns == "" && queues <= maxPageSize && !callerOf(r.Context()).watching) || slices.Contains(strings.Split(columns, ","), nodequery.HeadColumn)
+	return (columns == "" && queues <= api.MaxPageSize && !api.CallerOf(r.Context()).Watching) || slices.Contains(strings.Split(columns, ","), nodequery.HeadColumn)
 }
 
 func listOptionsOf(r *http.Request, asked stats.Ranges) listOptions {
@@ -115,7 +109,7 @@ func listOptionsOf(r *http.Request, asked stats.Ranges) listOptions {
 }
 
 // describeQueues makes what a list shows. One that was deleted meanwhile is left out.
-func (s *Server) describeQueues(ctx context.Context, names []queueName, w listOptions) []queueJSON {
+func (s *queueAPI) describeQueues(ctx context.Context, names []queueName, w listOptions) []queueJSON {
 	list, queues := make([]queueJSON, 0, len(names)), make([]topology.Queue, 0, len(names))
 	s.eachQueue(names, func(t *topology.Topology, _ int, q *topology.Queue) {
 		list, queues = append(list, describeQueue(t, q, "")), append(queues, *q)
@@ -129,7 +123,7 @@ func (s *Server) describeQueues(ctx context.Context, names []queueName, w listOp
 		return list
 	}
 	ask := nodequery.Request{Kind: nodequery.Queues, Ranges: w.ranges, Heads: w.figures && w.heads(len(ids))}
-	if len(ids) > maxPageSize && !w.ranges.Any() && !ask.Heads {
+	if len(ids) > api.MaxPageSize && !w.ranges.Any() && !ask.Heads {
 		ask.Kind = nodequery.AllQueues
 	}
 	s.addStats(ctx, list, ids, ask)
@@ -147,7 +141,7 @@ func (s *Server) describeQueues(ctx context.Context, names []queueName, w listOp
 
 // addStats queries the leaders of all queues at once. A queue whose leader does not respond is down. A queue that its
 // leader does not report is empty.
-func (s *Server) addStats(ctx context.Context, list []queueJSON, ids []queue.ID, ask nodequery.Request) {
+func (s *queueAPI) addStats(ctx context.Context, list []queueJSON, ids []queue.ID, ask nodequery.Request) {
 	if ask.Kind == nodequery.Queues {
 		ask.Queues = ids
 	}
@@ -155,7 +149,7 @@ func (s *Server) addStats(ctx context.Context, list []queueJSON, ids []queue.ID,
 	heads := make(map[queue.ID]int64)
 	publishers := 0
 	answered := make(map[string]bool)
-	for _, a := range s.nodeClient().Query(ctx, ask) {
+	for _, a := range s.peers.Query(ctx, ask) {
 		answered[a.Node] = true
 		maps.Copy(heads, a.Heads)
 		publishers += a.Publishers
@@ -171,7 +165,7 @@ func (s *Server) addStats(ctx context.Context, list []queueJSON, ids []queue.ID,
 			continue
 		}
 		if q == nil {
-			q = unused(&ask.Ranges)
+			q = emptyQueueStats(&ask.Ranges)
 		}
 		list[i].setStats(q, &ask.Ranges, now)
 		list[i].publishers = publishers
@@ -181,8 +175,8 @@ func (s *Server) addStats(ctx context.Context, list []queueJSON, ids []queue.ID,
 	}
 }
 
-// unused is a queue whose figures have always been 0.
-func unused(r *stats.Ranges) *observe.Queue {
+// emptyQueueStats is a queue whose figures have always been 0.
+func emptyQueueStats(r *stats.Ranges) *observe.Queue {
 	q := new(observe.Queue)
 	if !r.Any() {
 		return q
@@ -203,13 +197,13 @@ func (j *queueJSON) setStats(q *observe.Queue, r *stats.Ranges, now time.Time) {
 		Scheduled: q.Scheduled, Bytes: q.Bytes, ReadyBytes: q.Bytes - q.OutBytes, UnackedBytes: q.OutBytes,
 		Consumers: q.Consumers, Capacity: q.Served, Utilisation: q.Served, Memory: q.Memory(),
 		Messages:    statsOf(stats.QueueSchema, &q.Sampled, r, stats.Rates),
-		OldestReady: milliseconds(q.OldestReady), OldestUnacked: milliseconds(q.OldestUnacked), from: q,
+		OldestReady: api.Milliseconds(q.OldestReady), OldestUnacked: api.Milliseconds(q.OldestUnacked), from: q,
 		Duplicates: q.Duplicates, DeduplicationIDs: q.DeduplicationIDs, Ledger: showLedger(q.Ledger), RestoreIncomplete: q.RestoreIncomplete,
 	}
 	f.messageGroupsJSON = showMessageGroups(q.GroupStats)
 	f.Messages["disk_writes"], f.Messages["disk_writes_details"] = f.Messages["publish"], f.Messages["publish_details"]
 	if j.Leader == "" { // in the memory of one node
-		f.Messages["disk_writes"], f.Messages["disk_writes_details"] = 0, detail(stats.QueueSchema, &unused(r).Sampled, r, stats.Publishes)
+		f.Messages["disk_writes"], f.Messages["disk_writes_details"] = 0, detail(stats.QueueSchema, &emptyQueueStats(r).Sampled, r, stats.Publishes)
 		resident := q.Resident()
 		f.InMemory, f.InMemoryReady, f.InMemoryOut, f.InMemorySize = resident.Ready+resident.Unacked, resident.Ready, resident.Unacked, resident.Bytes
 		f.Memory += resident.Bytes
@@ -222,22 +216,14 @@ func (j *queueJSON) setStats(q *observe.Queue, r *stats.Ranges, now time.Time) {
 	j.queueStats = f
 }
 
-// milliseconds is a time since 1970; 0 for none.
-func milliseconds(t time.Time) int64 {
-	if t.IsZero() {
-		return 0
-	}
-	return t.UnixMilli()
-}
-
 // timestamp is a time as RabbitMQ 4 writes it.
 func timestamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000-07:00") }
 
 // userQueues are those that a user has declared, in the vhosts that the caller may enter.
-func (s *Server) userQueues(w http.ResponseWriter, r *http.Request, p params) {
-	asked, ok := ranges(w, r)
-	if !ok {
-		return
+func (s *queueAPI) userQueues(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	asked, err := ranges(r)
+	if err != nil {
+		return err
 	}
 	var declared []queueName
 	s.eachQueue(s.queueNames(r.Context(), nil), func(_ *topology.Topology, _ int, q *topology.Queue) {
@@ -245,5 +231,31 @@ func (s *Server) userQueues(w http.ResponseWriter, r *http.Request, p params) {
 			declared = append(declared, nameOfQueue(q))
 		}
 	})
-	replyList(w, r, s.describeQueues(r.Context(), declared, listOptionsOf(r, asked)))
+	return api.ReplyList(w, r, s.describeQueues(r.Context(), declared, listOptionsOf(r, asked)))
+}
+
+// addOwners says of exclusive queues whose they are.
+func (s *queueAPI) addOwners(ctx context.Context, list []queueJSON, queues []topology.Queue) {
+	var ids []string
+	for i := range queues {
+		if queues[i].Owner != "" {
+			ids = append(ids, queues[i].Owner)
+		}
+	}
+	owners := s.owners(ctx, ids)
+	for i := range queues {
+		list[i].Owner = owners[queues[i].Owner]
+	}
+}
+
+// owners are connections by their ids; nobody is asked about none.
+func (s *queueAPI) owners(ctx context.Context, ids []string) map[string]*ConnectionDetails {
+	if len(ids) == 0 {
+		return nil
+	}
+	owners := make(map[string]*ConnectionDetails, len(ids))
+	for _, o := range nodequery.Collect[Owner](ctx, s.peers, nodequery.Request{Kind: nodequery.Owners, Owners: ids}) {
+		owners[o.ID] = &o.ConnectionDetails
+	}
+	return owners
 }

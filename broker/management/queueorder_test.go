@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
@@ -146,7 +147,7 @@ func TestPagesAreInEveryOrderThatTheWholeListHas(t *testing.T) {
 		w.all = append(w.all, observe.Queue{Figures: f, Served: float64(min(f.Consumers, 1)) / float64(1+rng.IntN(3)), Changed: now.Unix() - int64(rng.IntN(3)*1000)})
 	}
 	columns := []string{"arguments.x-delivery-limit", "effective_policy_definition.max-length", "owner_pid_details.name", "message_stats.publish", "message_stats.disk_writes", "messages_ready_details.rate", "none"}
-	for column := range membersOf(reflect.TypeFor[queueJSON]()) {
+	for column := range api.FieldsOf(reflect.TypeFor[queueJSON]()) {
 		if column != "message_stats" { // which is no value
 			columns = append(columns, column)
 		}
@@ -172,7 +173,7 @@ func TestPagesAreInEveryOrderThatTheWholeListHas(t *testing.T) {
 // What is read or sampled for each queue orders a list of any length, also one that does not show it.
 func TestLongListsAreSortedByFirstMessagesAndAverages(t *testing.T) {
 	w := newWorld(t)
-	const length = 2*maxPageSize + 1
+	const length = 2*api.MaxPageSize + 1
 	for i := range length { // the first, which alone has a timestamp, is the last by name; later ones have had more messages
 		if _, err := w.top.Apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: fmt.Sprintf("q%04d", length-i), Durable: true, Group: 1}}); err != nil {
 			t.Fatal(err)
@@ -194,7 +195,7 @@ func TestLongListsAreSortedByFirstMessagesAndAverages(t *testing.T) {
 // First messages are read for one queue, for a page, or for who names the column; a long list costs no reads.
 func TestFirstMessagesAreReadWhereSomebodyAsks(t *testing.T) {
 	w := newWorld(t)
-	const length = maxPageSize + 1
+	const length = api.MaxPageSize + 1
 	for i := range length {
 		if _, err := w.top.Apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: fmt.Sprintf("q%04d", i), Durable: true, Group: 1}}); err != nil {
 			t.Fatal(err)
@@ -216,7 +217,7 @@ func TestFirstMessagesAreReadWhereSomebodyAsks(t *testing.T) {
 	}
 	for query, want := range map[string]bool{"": false, "?columns=head_message_timestamp": true} {
 		r := httptest.NewRequest(http.MethodGet, "/api/queues"+query, nil)
-		if got := readsHeads(r.WithContext(withCaller(t.Context(), &Caller{watching: true})), 1); got != want {
+		if got := readsHeads(r.WithContext(api.WithCaller(t.Context(), &api.Caller{Watching: true})), 1); got != want {
 			t.Errorf("who watches %q has messages read: %v", query, got)
 		}
 	}

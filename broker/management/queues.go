@@ -9,7 +9,10 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/policy"
@@ -17,6 +20,56 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 )
+
+// queueAPI serves queues.
+type queueAPI struct {
+	defs       api.Catalog
+	audit      *auditlog.Log
+	peers      nodequery.Client
+	placeOf    func(*topology.Queue) Place
+	timeout    time.Duration
+	operations *auditlog.Operations
+	clients    *clientAPI
+
+	index     queueIndex
+	snapshots snapshotCache
+}
+
+func (s *queueAPI) routes() []api.Route {
+	return []api.Route{
+		{
+			Match: "GET /api/queues /api/queues/detailed /api/queues/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
+			Handler: s.listQueues, Query: api.Listing + "disable_stats enable_queue_totals " + api.Sampling, Response: []queueJSON{},
+		},
+		{
+			Match: "GET /api/queues/{vhost}/{queue}", Tag: api.Management, VHost: api.VHostAccess,
+			Handler: s.getQueue, Query: "columns " + api.Sampling, Response: queueJSON{},
+		},
+		{
+			Match: "PUT /api/queues/{vhost}/{queue}", Tag: api.Management, VHost: api.VHostAccess,
+			Handler: s.putQueue, Body: "durable:boolean auto_delete:boolean arguments:object",
+		},
+		{
+			Match: "DELETE /api/queues/{vhost}/{queue}", Tag: api.Management, VHost: api.VHostAccess,
+			Handler: s.deleteQueue, Query: "if-empty if-unused force",
+		},
+		{Match: "DELETE /api/queues/{vhost}/{queue}/contents", Tag: api.Management, VHost: api.VHostAccess, Handler: s.purgeQueue},
+		{Match: "PUT /api/queues/{vhost}/{queue}/pause", Tag: api.Management, VHost: api.VHostAccess, Handler: s.pauseQueue(true)},
+		{Match: "PUT /api/queues/{vhost}/{queue}/resume", Tag: api.Management, VHost: api.VHostAccess, Handler: s.pauseQueue(false)},
+		{
+			Match: "POST /api/queues/{vhost}/{queue}/actions", Tag: api.Administrator, VHost: api.VHostAccess,
+			Handler: s.queueAction, Body: "action:string!",
+		},
+		{
+			Match: "GET /api/users/{user}/queues", Tag: api.Management,
+			Handler: s.userQueues, Query: api.Listing + "disable_stats enable_queue_totals " + api.Sampling, Response: []queueJSON{},
+		},
+		{
+			Match: "GET /api/warren/queues/{vhost}/{queue}/explain", Tag: api.Management, VHost: api.VHostAccess,
+			Handler: s.explain, Response: explainJSON{},
+		},
+	}
+}
 
 // queueJSON is a queue in listings.
 type queueJSON struct {
@@ -113,7 +166,7 @@ type delayedJSON struct {
 }
 
 // delayed adds up what is in hidden queues; nil when there are none.
-func (s *Server) delayed(ctx context.Context, hidden []queue.ID, asked stats.Ranges) *delayedJSON {
+func (s *queueAPI) delayed(ctx context.Context, hidden []queue.ID, asked stats.Ranges) *delayedJSON {
 	if len(hidden) == 0 {
 		return nil
 	}
@@ -130,8 +183,8 @@ func (s *Server) delayed(ctx context.Context, hidden []queue.ID, asked stats.Ran
 }
 
 // delaysFor are the hidden queues of the delayed-message exchanges that a queue is bound to.
-func (s *Server) delaysFor(q *topology.Queue) (hidden []queue.ID) {
-	s.cfg.Definitions.View(func(t *topology.Topology) {
+func (s *queueAPI) delaysFor(q *topology.Queue) (hidden []queue.ID) {
+	s.defs.View(func(t *topology.Topology) {
 		for _, b := range t.BindingsTo(q.VHost, q.Name, false) {
 			if x := t.Exchange(b.VHost, b.Source); x != nil && x.DelayQueue != 0 && !slices.Contains(hidden, x.DelayQueue) {
 				hidden = append(hidden, x.DelayQueue)
@@ -142,8 +195,8 @@ func (s *Server) delaysFor(q *topology.Queue) (hidden []queue.ID) {
 }
 
 // retries tells whether messages that come back to a queue have to wait.
-func (s *Server) retries(q *topology.Queue) (wait bool) {
-	s.cfg.Definitions.View(func(t *topology.Topology) { wait = t.Settings(q).Retry != queue.RetryAtOnce })
+func (s *queueAPI) retries(q *topology.Queue) (wait bool) {
+	s.defs.View(func(t *topology.Topology) { wait = t.Settings(q).Retry != queue.RetryAtOnce })
 	return wait
 }
 
@@ -188,8 +241,8 @@ func describeQueue(t *topology.Topology, q *topology.Queue, only string) queueJS
 
 // place adds where a queue is. It must not be called within a View: who knows that looks at the
 // definitions, too, and would wait for a change that waits for the View.
-func (s *Server) place(j *queueJSON, q *topology.Queue) {
-	j.at(q, s.cfg.Queues.Place(q))
+func (s *queueAPI) place(j *queueJSON, q *topology.Queue) {
+	j.at(q, s.placeOf(q))
 }
 
 func (j *queueJSON) at(q *topology.Queue, at Place) {
@@ -206,33 +259,21 @@ func policyName(p *policy.Policy) *string {
 	return &p.Name
 }
 
-// findQueue is the queue that the path names; where there is none it answers the request.
-func (s *Server) findQueue(w http.ResponseWriter, p params) (q topology.Queue, j queueJSON, ok bool) {
-	s.cfg.Definitions.View(func(t *topology.Topology) {
-		if found := t.Queue(p["vhost"], p["queue"]); found != nil && !found.Hidden() && !topology.IsReplyQueue(found.Name) {
-			q, j, ok = *found, describeQueue(t, found, ""), true
-		}
-	})
-	if !ok {
-		missing(w)
-		return q, j, ok
+func (s *queueAPI) getQueue(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	asked, err := ranges(r)
+	if err != nil {
+		return err
 	}
+	q, err := s.defs.FindQueue(p)
+	if err != nil {
+		return err
+	}
+	var j queueJSON
+	s.defs.View(func(t *topology.Topology) { j = describeQueue(t, &q, "") })
 	s.place(&j, &q)
-	return q, j, ok
-}
-
-func (s *Server) getQueue(w http.ResponseWriter, r *http.Request, p params) {
-	asked, ok := ranges(w, r)
-	if !ok {
-		return
-	}
-	q, j, ok := s.findQueue(w, p)
-	if !ok {
-		return
-	}
 	list := []queueJSON{j}
 	s.addStats(r.Context(), list, []queue.ID{q.ID}, nodequery.Request{Kind: nodequery.Queues, Ranges: asked, Heads: readsHeads(r, 1), Publishers: true})
-	details := queueDetails{ConsumerDetails: s.consumersOf(r.Context(), &q), Incoming: []any{}, Deliveries: []any{}, OpenFiles: make(map[string]int),
+	details := queueDetails{ConsumerDetails: s.clients.consumersOf(r.Context(), &q), Incoming: []any{}, Deliveries: []any{}, OpenFiles: make(map[string]int),
 		delayedJSON: s.delayed(r.Context(), s.delaysFor(&q), asked)}
 	for _, c := range details.ConsumerDetails {
 		if c.ActivityStatus == "single_active" {
@@ -245,7 +286,7 @@ func (s *Server) getQueue(w http.ResponseWriter, r *http.Request, p params) {
 	if f := list[0].queueStats; f != nil {
 		details.Returns, details.Latency = classesOf(f.from.Returns[:], leader.ReturnBounds[:]), float64(f.from.Latency)/float64(time.Millisecond)
 		details.Publishers, details.ReadyAgain, details.ByPriority = f.publishers, f.from.Returned, f.from.Priorities
-		details.NextRetry, details.LastRetry = milliseconds(f.from.NextRetry), milliseconds(f.from.LastRetry)
+		details.NextRetry, details.LastRetry = api.Milliseconds(f.from.NextRetry), api.Milliseconds(f.from.LastRetry)
 		if s.retries(&q) {
 			if details.delayedJSON == nil {
 				details.delayedJSON = new(delayedJSON)
@@ -256,44 +297,61 @@ func (s *Server) getQueue(w http.ResponseWriter, r *http.Request, p params) {
 	for _, node := range j.Online {
 		details.OpenFiles[node] = 0
 	}
-	s.cfg.Definitions.View(func(t *topology.Topology) { details.MissingDeadLetterExchange = missingDeadLetterExchange(t, &q) })
+	s.defs.View(func(t *topology.Topology) { details.MissingDeadLetterExchange = missingDeadLetterExchange(t, &q) })
 	list[0].queueDetails = &details
 	s.addOwners(r.Context(), list, []topology.Queue{q})
-	replyOne(w, r, list[0])
+	return api.ReplyOne(w, r, list[0])
 }
 
-func (s *Server) deleteQueue(w http.ResponseWriter, r *http.Request, p params) {
-	q, _, ok := s.findQueue(w, p)
-	if !ok {
-		return
+func (s *queueAPI) deleteQueue(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	q, err := s.defs.FindQueue(p)
+	if err != nil {
+		return err
 	}
 	query := r.URL.Query()
-	s.perform(w, r, q.VHost, func(session *core.Session) (bool, error) {
+	return s.operations.Perform(w, r, q.VHost, func(session *core.Session) (bool, error) {
 		_, err := session.DeleteQueue(r.Context(), q.Name, query.Get("if-unused") == "true", query.Get("if-empty") == "true")
 		return false, err
 	})
 }
 
-func (s *Server) purgeQueue(w http.ResponseWriter, r *http.Request, p params) {
-	q, _, ok := s.findQueue(w, p)
-	if !ok {
-		return
+func (s *queueAPI) purgeQueue(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	q, err := s.defs.FindQueue(p)
+	if err != nil {
+		return err
 	}
-	s.perform(w, r, q.VHost, func(session *core.Session) (bool, error) {
+	return s.operations.Perform(w, r, q.VHost, func(session *core.Session) (bool, error) {
 		n, err := session.Purge(r.Context(), q.Name)
 		if err == nil {
-			s.audit(r, "queue.purge", "vhost", q.VHost, "queue", q.Name, "messages", n)
+			s.audit.Record(r, "queue.purge", "vhost", q.VHost, "queue", q.Name, "messages", n)
 		}
 		return false, err
 	})
 }
 
 // queueAction refuses all actions, as RabbitMQ 4 does: they were those of mirrored queues.
-func (s *Server) queueAction(w http.ResponseWriter, r *http.Request, p params) {
-	if _, _, ok := s.findQueue(w, p); !ok {
-		return
+func (s *queueAPI) queueAction(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if _, err := s.defs.FindQueue(p); err != nil {
+		return err
 	}
-	if f, ok := body(w, r, "action"); ok {
-		badMember(w, "unknown", fmt.Sprint(f["action"]))
+	f, err := api.Body(r, "action")
+	if err != nil {
+		return err
 	}
+	return api.BadField("unknown", fmt.Sprint(f["action"]))
+}
+
+func (s *queueAPI) putQueue(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	f, err := s.defs.BodyIn(r, p)
+	if err != nil {
+		return err
+	}
+	q, reason := spec.Queue(p["vhost"], p["queue"], f)
+	if reason != "" {
+		return api.BadRequest(reason)
+	}
+	return s.operations.Perform(w, r, q.VHost, func(session *core.Session) (bool, error) {
+		info, err := session.DeclareQueue(r.Context(), core.QueueSpec{Name: q.Name, Durable: q.Durable, AutoDelete: q.AutoDelete, Arguments: q.Arguments})
+		return info.Created, err
+	})
 }

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
@@ -72,7 +73,7 @@ func (c *snapshotCache) removeExpired() {
 
 // sortedQueueNames returns the current queues of some vhosts in ascending order of a column, with ties
 // ordered by vhost and name. The order may be up to snapshotTTL old. The caller must not modify the result.
-func (s *Server) sortedQueueNames(ctx context.Context, column string, vhosts []string, ranges stats.Ranges) ([]queueName, error) {
+func (s *queueAPI) sortedQueueNames(ctx context.Context, column string, vhosts []string, ranges stats.Ranges) ([]queueName, error) {
 	index := s.allQueueNames()
 	if column == "" || len(index) == 0 {
 		return within(index, vhosts), nil
@@ -88,7 +89,7 @@ func (s *Server) sortedQueueNames(ctx context.Context, column string, vhosts []s
 		if !snap.column.Partial() {
 			snap.column = nodequery.Column{}
 		}
-		snap.column, err = s.nodeClient().Column(ctx, column, vhosts, ranges, snap.column)
+		snap.column, err = s.peers.Column(ctx, column, vhosts, ranges, snap.column)
 	}
 	if !cached {
 		snap.expires = time.Now().Add(snapshotTTL)
@@ -112,7 +113,7 @@ func (s *Server) sortedQueueNames(ctx context.Context, column string, vhosts []s
 }
 
 func sortByStatistic(names []queueName, name string, column nodequery.Column) []queueName {
-	return sorted(names, func(q queueName) float64 {
+	return api.Sorted(names, func(q queueName) float64 {
 		value, ok := column.Values[q.id]
 		if !ok && name == nodequery.HeadColumn {
 			return math.Inf(1) // queues without a timestamp come last
@@ -122,7 +123,7 @@ func sortByStatistic(names []queueName, name string, column nodequery.Column) []
 }
 
 // sortByField sorts by a field that is not a statistic: a part of the queue's definition, its placement, its state or its owner.
-func (s *Server) sortByField(ctx context.Context, names []queueName, column string) []queueName {
+func (s *queueAPI) sortByField(ctx context.Context, names []queueName, column string) []queueName {
 	type location struct { // queues with the same location have the same Place
 		group uint64
 		home  string
@@ -137,14 +138,14 @@ func (s *Server) sortByField(ctx context.Context, names []queueName, column stri
 	})
 	places := make(map[location]Place, len(examples))
 	for at, q := range examples {
-		places[at] = s.cfg.Queues.Place(q) // must not be called within a View
+		places[at] = s.placeOf(q) // must not be called within a View
 	}
 	owners := s.owners(ctx, slices.Collect(maps.Keys(ownerIDs)))
 	var responding map[string]bool
 	if field == "state" {
-		responding = s.nodeClient().Responding(ctx)
+		responding = s.peers.Responding(ctx)
 	}
-	keys := make([]sortKey, len(names))
+	keys := make([]api.SortKey, len(names))
 	var j queueJSON // reused, because reflection moves it to the heap
 	s.eachQueue(names, func(t *topology.Topology, i int, q *topology.Queue) {
 		j = describeQueue(t, q, field)
@@ -153,14 +154,14 @@ func (s *Server) sortByField(ctx context.Context, names []queueName, column stri
 			j.State = "down"
 		}
 		j.Owner = owners[q.Owner]
-		keys[i] = keyOf(memberAt(reflect.ValueOf(&j), column))
+		keys[i] = api.KeyOf(api.FieldAt(reflect.ValueOf(&j), column))
 	})
-	return sortedByKeys(names, keys, sortKey.compare)
+	return api.SortedByKeys(names, keys, api.SortKey.Compare)
 }
 
 // eachQueue calls f within a View for each of the named queues that still exists.
-func (s *Server) eachQueue(names []queueName, f func(t *topology.Topology, i int, q *topology.Queue)) {
-	s.cfg.Definitions.View(func(t *topology.Topology) {
+func (s *queueAPI) eachQueue(names []queueName, f func(t *topology.Topology, i int, q *topology.Queue)) {
+	s.defs.View(func(t *topology.Topology) {
 		for i, n := range names {
 			if q := t.QueueByID(n.id); q != nil {
 				f(t, i, q)

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
@@ -110,7 +111,7 @@ func (s *shaker) shake() {
 
 // statisticColumns returns the names of all statistics that a list can be sorted by.
 func statisticColumns() []string {
-	names := slices.Collect(maps.Keys(membersOf(reflect.TypeFor[queueJSON]())))
+	names := slices.Collect(maps.Keys(api.FieldsOf(reflect.TypeFor[queueJSON]())))
 	names = append(names, "message_stats.disk_writes")
 	for _, c := range stats.QueueSchema {
 		names = append(names, "message_stats."+c.Name)
@@ -171,7 +172,7 @@ func (w *ledWorld) byHeads(path string) (names []listed) {
 	list, _, _ := strings.Cut(path, "?")
 	_, body := w.do(list + "?columns=vhost,name," + nodequery.HeadColumn)
 	w.must(json.Unmarshal([]byte(body), &all))
-	for _, q := range sorted(all, func(q stamped) sortKey { return keyOf(q.Stamp) }, sortKey.compare) {
+	for _, q := range api.Sorted(all, func(q stamped) api.SortKey { return api.KeyOf(q.Stamp) }, api.SortKey.Compare) {
 		names = append(names, q.listed)
 	}
 	if strings.Contains(path, "sort_reverse=true") {
@@ -200,7 +201,7 @@ func (s *shaker) comparePage(step int, path, filter string) {
 	total, match := len(want), regexp.MustCompile(filter)
 	want = slices.DeleteFunc(want, func(q listed) bool { return !match.MatchString(q.Name) })
 	var got struct {
-		pageJSON
+		api.PageJSON
 		Items []listed `json:"items"`
 	}
 	_, body := s.do(path + "&page=1&page_size=500&use_regex=true&name=" + filter)
@@ -296,7 +297,7 @@ func TestEndedRequestReturnsAndCachesNoPartialList(t *testing.T) {
 	defer cancel()
 	for _, query := range []string{"name=q&use_regex=true", "sort=messages", "sort=state"} {
 		got := httptest.NewRecorder()
-		w.server.listQueues(got, httptest.NewRequestWithContext(ctx, "GET", "/api/queues?page=1&"+query, nil), params{"vhost": "/"})
+		w.server.Operator().ServeHTTP(got, httptest.NewRequestWithContext(ctx, "GET", "/api/queues/%2F?page=1&"+query, nil))
 		if got.Code != 503 || w.cachedSnapshots() != 0 {
 			t.Errorf("%s: %d %s, with %d snapshots cached", query, got.Code, got.Body, w.cachedSnapshots())
 		}
@@ -305,7 +306,7 @@ func TestEndedRequestReturnsAndCachesNoPartialList(t *testing.T) {
 }
 
 func (w *world) cachedSnapshots() int {
-	w.server.snapshots.mu.Lock()
-	defer w.server.snapshots.mu.Unlock()
-	return len(w.server.snapshots.list)
+	w.server.queues.snapshots.mu.Lock()
+	defer w.server.queues.snapshots.mu.Unlock()
+	return len(w.server.queues.snapshots.list)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
 // A node that was frozen or cut off may not have heard yet that an administrator is none any more.
@@ -72,7 +73,8 @@ func TestCatchingUpIsBounded(t *testing.T) {
 		w.addUser("a", "administrator")
 		w.addUser("m", "monitoring")
 		w.server.cfg.Definitions = cutOff{w}
-		for user, want := range map[string]time.Duration{"": 0, "nobody": 0, "m": 0, "a": catchUpTime} {
+		w.rewire()
+		for user, want := range map[string]time.Duration{"": 0, "nobody": 0, "m": 0, "a": api.CatchUpTime} {
 			began := time.Now()
 			if got := w.as(user, "PUT /api/vhosts/v"); time.Since(began) != want || got.Code == 503 != (user == "a") {
 				t.Errorf("%q: %d after %v, want %v", user, got.Code, time.Since(began), want)

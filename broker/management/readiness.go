@@ -5,20 +5,6 @@ import (
 	"slices"
 )
 
-// CaughtUp reports whether this node is a caught-up voter in every queue group that it should
-// hold. It is false while any group has no leader, because the next node of a rolling restart or
-// replacement may have that group's last copy.
-func (s *Server) CaughtUp(ctx context.Context) bool {
-	sights, h, self := s.clusterViews(ctx), s.cfg.Health(), s.cfg.Nodes.Self()
-	if len(sights) < h.Online {
-		return false // a node that has not responded may be a leader
-	}
-	return !slices.ContainsFunc(s.cfg.Nodes.Groups(), func(plan GroupPlan) bool {
-		g := groupOf(plan, sights)
-		return g.awaits(self) || g.awaitsNewReplica(self, plan, h)
-	})
-}
-
 // awaits reports whether the group is down, or the node has a replica of it that has not caught up.
 func (g *groupJSON) awaits(node string) bool {
 	if g.Leader == "" {
@@ -45,4 +31,15 @@ func (g *groupJSON) awaitsNewReplica(node string, plan GroupPlan, h Health) bool
 // lists reports whether the group has a replica under the node's name.
 func (g *groupJSON) lists(node string) bool {
 	return slices.ContainsFunc(g.Replicas, func(r groupReplicaJSON) bool { return r.Node == node })
+}
+
+func (s *groupAPI) caughtUp(ctx context.Context) bool {
+	sights, h, self := s.clusterViews(ctx), s.health(), s.nodes.Self()
+	if len(sights) < h.Online {
+		return false // a node that has not responded may be a leader
+	}
+	return !slices.ContainsFunc(s.nodes.Groups(), func(plan GroupPlan) bool {
+		g := groupOf(plan, sights)
+		return g.awaits(self) || g.awaitsNewReplica(self, plan, h)
+	})
 }

@@ -9,11 +9,37 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/topology"
 )
+
+// rebalanceAPI spreads the leaders of queue groups across the nodes.
+type rebalanceAPI struct {
+	defs        api.Catalog
+	audit       *auditlog.Log
+	peers       nodequery.Client
+	nodes       api.NodeSet
+	replicas    Replicas
+	balancer    Balancer
+	local       Local
+	timeout     time.Duration
+	queueGroups *groupAPI
+}
+
+func (s *rebalanceAPI) routes() []api.Route {
+	return []api.Route{
+		{Match: "POST /api/rebalance/queues", Tag: api.Administrator, Handler: s.rebalanceAll},
+		{
+			Match: "POST /api/warren/rebalance", Tag: api.Administrator,
+			Handler: s.rebalanceSelected, Selects: true, Body: "type:string vhost_pattern:string queue_pattern:string",
+			Response: rebalanceJSON{},
+		},
+	}
+}
 
 // Balancer moves the leaders of queue groups. Nodes are identified by name.
 type Balancer interface {
@@ -113,58 +139,55 @@ func selectionIn(f spec.Object) (x queueSelection, reason string) {
 
 // rebalanceAll serves RabbitMQ's route. Its clients expect 204 even while leaders are still moving,
 // so unfinished groups are reported in Warning headers.
-func (s *Server) rebalanceAll(w http.ResponseWriter, r *http.Request, _ params) {
+func (s *rebalanceAPI) rebalanceAll(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	report, err := s.rebalance(r, everyQueue())
 	if err != nil {
-		unavailable(w, err)
-		return
+		return api.Unavailable(err)
 	}
 	const maxWarnings = 10
 	for _, p := range report.Pending[:min(len(report.Pending), maxWarnings)] {
-		addWarning(w, fmt.Sprintf("the rebalance is not finished (pending groups: %d); group %d: %s", len(report.Pending), p.Group, p.Reason))
+		api.AddWarning(w, fmt.Sprintf("the rebalance is not finished (pending groups: %d); group %d: %s", len(report.Pending), p.Group, p.Reason))
 	}
-	done(w, false)
+	return api.Done(w, false)
 }
 
 // rebalanceSelected takes a queue type and patterns, and always responds with the report.
-func (s *Server) rebalanceSelected(w http.ResponseWriter, r *http.Request, _ params) {
-	f, ok := body(w, r)
-	if !ok {
-		return
+func (s *rebalanceAPI) rebalanceSelected(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+	f, err := api.Body(r)
+	if err != nil {
+		return err
 	}
 	x, reason := selectionIn(f)
 	if reason != "" {
-		badRequest(w, reason)
-		return
+		return api.BadRequest(reason)
 	}
 	report, err := s.rebalance(r, x)
 	if err != nil {
-		unavailable(w, err)
-		return
+		return api.Unavailable(err)
 	}
-	reply(w, http.StatusOK, report)
+	return api.Reply(w, report)
 }
 
 // rebalance evens out the leaders of the selected queues, and waits for that as long as the request may take.
-func (s *Server) rebalance(r *http.Request, x queueSelection) (rebalanceJSON, error) {
+func (s *rebalanceAPI) rebalance(r *http.Request, x queueSelection) (rebalanceJSON, error) {
 	ctx := r.Context()
-	waiting, cancel := context.WithTimeout(ctx, s.cfg.Timeout-min(reportTime, s.cfg.Timeout/2))
+	waiting, cancel := context.WithTimeout(ctx, s.timeout-min(reportTime, s.timeout/2))
 	defer cancel()
 	loads, err := s.groupLoads(waiting, x)
 	if err == nil && x.isEverything() {
-		err = s.cfg.Replicas.Rebalance(ctx)
+		err = s.replicas.Rebalance(ctx)
 	}
 	if err != nil {
 		return rebalanceJSON{}, err
 	}
-	targets, err := s.cfg.Balancer.SpreadLeaders(ctx, loads)
+	targets, err := s.balancer.SpreadLeaders(ctx, loads)
 	if err != nil {
 		return rebalanceJSON{}, err
 	}
-	s.audit(r, "queues.rebalance", "type", x.kind, "vhosts", x.vhosts, "queues", x.queues)
+	s.audit.Record(r, "queues.rebalance", "type", x.kind, "vhosts", x.vhosts, "queues", x.queues)
 	for {
-		s.nodeClient().Query(waiting, nodequery.Request{Kind: nodequery.Rebalance, Leaders: targets})
-		report := s.rebalanceReport(s.groupStatuses(s.clusterViews(ctx)), loads, targets)
+		s.peers.Query(waiting, nodequery.Request{Kind: nodequery.Rebalance, Leaders: targets})
+		report := s.rebalanceReport(s.queueGroups.groupStatuses(s.queueGroups.clusterViews(ctx)), loads, targets)
 		if !slices.ContainsFunc(report.Pending, func(p pendingMoveJSON) bool { return p.Target != "" }) {
 			return report, nil
 		}
@@ -177,14 +200,14 @@ func (s *Server) rebalance(r *http.Request, x queueSelection) (rebalanceJSON, er
 }
 
 // groupLoads finds the leader of every group and counts its selected queues.
-func (s *Server) groupLoads(ctx context.Context, x queueSelection) (map[uint64]GroupLoad, error) {
-	barrier, cancel := context.WithTimeout(ctx, catchUpTime)
+func (s *rebalanceAPI) groupLoads(ctx context.Context, x queueSelection) (map[uint64]GroupLoad, error) {
+	barrier, cancel := context.WithTimeout(ctx, api.CatchUpTime)
 	defer cancel()
-	if err := s.cfg.Definitions.Current(barrier); err != nil {
+	if err := s.defs.Current(barrier); err != nil {
 		return nil, fmt.Errorf("a rebalance needs a majority of the nodes: %w", err)
 	}
 	selected := make(map[uint64]int)
-	s.cfg.Definitions.View(func(t *topology.Topology) {
+	s.defs.View(func(t *topology.Topology) {
 		for _, vhost := range t.VHosts() {
 			for _, q := range t.Queues(vhost) {
 				if q.Group != 0 && x.matches(q) {
@@ -194,21 +217,21 @@ func (s *Server) groupLoads(ctx context.Context, x queueSelection) (map[uint64]G
 		}
 	})
 	loads := make(map[uint64]GroupLoad)
-	for _, g := range s.groupStatuses(s.clusterViews(ctx)) {
+	for _, g := range s.queueGroups.groupStatuses(s.queueGroups.clusterViews(ctx)) {
 		loads[g.ID] = GroupLoad{Selected: selected[g.ID], Leader: g.Leader}
 	}
 	return loads, nil
 }
 
 // transferLeaders is a node's part of a rebalance. Groups that are not listed go to their preferred nodes.
-func (s *Server) transferLeaders(targets map[uint64]string) {
+func (s *rebalanceAPI) transferLeaders(targets map[uint64]string) {
 	for _, group := range slices.Sorted(maps.Keys(targets)) {
-		s.cfg.Balancer.Transfer(group, targets[group])
+		s.balancer.Transfer(group, targets[group])
 	}
-	s.cfg.Local.Rebalance()
+	s.local.Rebalance()
 }
 
-func (s *Server) rebalanceReport(groups []groupJSON, loads map[uint64]GroupLoad, targets map[uint64]string) rebalanceJSON {
+func (s *rebalanceAPI) rebalanceReport(groups []groupJSON, loads map[uint64]GroupLoad, targets map[uint64]string) rebalanceJSON {
 	report := rebalanceJSON{Nodes: []leaderShareJSON{}, Pending: []pendingMoveJSON{}}
 	before, now := make(map[string]int), make(map[string]int)
 	for _, g := range groups {
@@ -221,8 +244,8 @@ func (s *Server) rebalanceReport(groups []groupJSON, loads map[uint64]GroupLoad,
 			report.Pending = append(report.Pending, pendingMoveJSON{g.ID, load.Selected, g.Leader, target, whyPending(&g, target)})
 		}
 	}
-	for _, name := range s.cfg.Nodes.Names() {
-		report.Nodes = append(report.Nodes, leaderShareJSON{name, now[name], before[name], s.cfg.Balancer.Ineligible(name)})
+	for _, name := range s.nodes.Names() {
+		report.Nodes = append(report.Nodes, leaderShareJSON{name, now[name], before[name], s.balancer.Ineligible(name)})
 	}
 	report.Complete = len(report.Pending) == 0
 	return report

@@ -3,6 +3,7 @@ package management
 import (
 	"net/http"
 
+	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -21,8 +22,8 @@ type Remains struct {
 // emptiedQueuesMax bounds Remains.EmptiedQueues.
 const emptiedQueuesMax = 100
 
-func (s *Server) count(r *Remains) {
-	s.cfg.Definitions.View(func(t *topology.Topology) {
+func (s *groupAPI) addQueues(r *Remains) {
+	s.defs.View(func(t *topology.Topology) {
 		r.Queues = t.CountIn(r.Group)
 		if r.Heir != "" {
 			return
@@ -36,29 +37,27 @@ func (s *Server) count(r *Remains) {
 	})
 }
 
-func (s *Server) listLost(w http.ResponseWriter, r *http.Request, _ params) {
-	list, err := s.cfg.Replicas.Lost(r.Context())
+func (s *groupAPI) listLost(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+	list, err := s.replicas.Lost(r.Context())
 	if err != nil {
-		unavailable(w, err)
-		return
+		return api.Unavailable(err)
 	}
 	for i := range list {
-		s.count(&list[i])
+		s.addQueues(&list[i])
 	}
-	replyList(w, r, append([]Remains{}, list...))
+	return api.ReplyList(w, r, append([]Remains{}, list...))
 }
 
-func (s *Server) recoverGroup(w http.ResponseWriter, r *http.Request, p params) {
-	id, ok := s.groupNamed(w, p)
-	if !ok {
-		return
-	}
-	left, err := s.cfg.Replicas.Recover(r.Context(), id)
+func (s *groupAPI) recoverGroup(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	id, err := s.groupNamed(p)
 	if err != nil {
-		unavailable(w, err)
-		return
+		return err
 	}
-	s.count(&left)
-	s.audit(r, "group.recover", "group", id, "queues", left.Queues, "with", left.Heir, "without", left.Missing)
-	reply(w, http.StatusOK, left)
+	left, err := s.replicas.Recover(r.Context(), id)
+	if err != nil {
+		return api.Unavailable(err)
+	}
+	s.addQueues(&left)
+	s.audit.Record(r, "group.recover", "group", id, "queues", left.Queues, "with", left.Heir, "without", left.Missing)
+	return api.Reply(w, left)
 }

@@ -4,10 +4,13 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"net/http"
 	"os"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
 var writeDocs = flag.Bool("docs", false, "write docs/reference/http-api.md")
@@ -15,8 +18,8 @@ var writeDocs = flag.Bool("docs", false, "write docs/reference/http-api.md")
 func TestTheReferenceHasAllRoutesAndNoOthers(t *testing.T) {
 	s := newWorld(t).server
 	left := maps.Clone(routeSummaries)
-	for _, r := range s.served {
-		key := r.method + " " + r.pattern
+	for _, r := range s.gate.Endpoints() {
+		key := r.Method + " " + r.Pattern
 		if left[key] == "" && deprecatedRoutes[key] == "" {
 			t.Errorf("reference.txt lacks %q", key)
 		}
@@ -44,9 +47,9 @@ func TestTheReferenceHasAllRoutesAndNoOthers(t *testing.T) {
 
 // routeTables returns the generated part of docs/reference/http-api.md.
 func routeTables(s *Server) string {
-	needs := make(map[string]accessLevel)
-	for _, r := range s.served {
-		needs[r.method+" "+r.pattern] = r.need
+	needs := make(map[string]api.Tag)
+	for _, r := range s.gate.Endpoints() {
+		needs[r.Method+" "+r.Pattern] = r.Tag
 	}
 	var b strings.Builder
 	for line := range strings.Lines(reference) {
@@ -64,18 +67,18 @@ func routeTables(s *Server) string {
 const generatedMark = "<!-- The rest is generated from broker/management/reference.txt: go test ./broker/management -run Reference -docs -->\n"
 
 // requiredTag returns the user tag that a route requires.
-func requiredTag(route string, r accessLevel) string {
+func requiredTag(route string, r api.Tag) string {
 	switch r {
-	case anyone:
+	case api.Anyone:
 		return "none"
-	case policymaker:
+	case api.Policymaker:
 		return "policymaker"
-	case monitor:
+	case api.Monitoring:
 		return "monitoring"
-	case administrator:
+	case api.Administrator:
 		return "administrator"
-	case owner:
-		if strings.HasPrefix(route, del) {
+	case api.Owner:
+		if strings.HasPrefix(route, http.MethodDelete) {
 			return "administrator, or management for your own user"
 		}
 		return "monitoring, or management for your own user"

@@ -6,10 +6,58 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/pattern"
 	"github.com/warrenmq/warren/broker/topology"
 )
+
+// replicaAPI adds and removes the replicas of queues.
+type replicaAPI struct {
+	defs     api.Catalog
+	audit    *auditlog.Log
+	placeOf  func(*topology.Queue) Place
+	nodes    api.NodeSet
+	replicas Replicas
+	closed   string // see api.Route.Closed
+}
+
+func (s *replicaAPI) routes() []api.Route {
+	return []api.Route{
+		{
+			Match: "GET /api/queues/quorum/{vhost}/{queue}/status", Tag: api.Management, VHost: api.VHostAccess,
+			Handler: s.quorumStatus, Response: []replicaJSON{},
+		},
+		{
+			Match: "POST /api/queues/quorum/{vhost}/{queue}/replicas/add",
+			Tag:   api.Administrator, VHost: api.VHostAccess, Closed: s.closed,
+			Handler: s.changeReplicas("add", Replicas.AddReplica), Selects: true, Body: "node:string!",
+		},
+		{
+			Match: "DELETE /api/queues/quorum/{vhost}/{queue}/replicas/delete",
+			Tag:   api.Administrator, VHost: api.VHostAccess, Closed: s.closed,
+			Handler: s.changeReplicas("delete", Replicas.RemoveReplica), Selects: true, Body: "node:string!", Async: true,
+		},
+		{
+			Match: "PUT /api/queues/quorum/{vhost}/{queue}/leader", Tag: api.Administrator, VHost: api.VHostAccess,
+			Handler: s.changeReplicas("lead", Replicas.Lead), Selects: true, Body: "node:string!",
+		},
+		{
+			Match: "POST /api/queues/quorum/replicas/on/{node}/grow", Tag: api.Administrator, Closed: s.closed,
+			Handler: s.growReplicas, Selects: true, Body: "vhost_pattern:string! queue_pattern:string! strategy:string!",
+		},
+		{
+			Match: "DELETE /api/queues/quorum/replicas/on/{node}/shrink", Tag: api.Administrator, Closed: s.closed,
+			Handler: s.shrinkReplicas, Async: true,
+		},
+		{
+			Match: "POST /api/warren/replicas/grow", Tag: api.Administrator, Closed: s.closed,
+			Handler: s.growToCount, Selects: true,
+			Body: "count:integer! vhost_pattern:string! queue_pattern:string! strategy:string!",
+		},
+	}
+}
 
 // Replicas are those of the groups that replicated queues are in. Queues share groups: what is
 // changed for one is changed for all of its group.
@@ -68,124 +116,102 @@ func (r *Replica) row() replicaJSON {
 // notReplicated is RabbitMQ's word for it.
 const notReplicated = "classic_queue_not_supported"
 
-func (s *Server) replicaRoutes() {
-	closed := s.cfg.Restrictions.replicas()
-	s.handle(get, "/api/queues/quorum/{vhost}/{queue}/status", vhostUser, s.quorumStatus)
-	s.handleUnless(closed, post, "/api/queues/quorum/{vhost}/{queue}/replicas/add", administrator, s.changeReplicas("add", Replicas.AddReplica))
-	s.handleUnless(closed, del, "/api/queues/quorum/{vhost}/{queue}/replicas/delete", administrator, s.changeReplicas("delete", Replicas.RemoveReplica))
-	s.handle(put, "/api/queues/quorum/{vhost}/{queue}/leader", administrator, s.changeReplicas("lead", Replicas.Lead))
-	s.handleUnless(closed, post, "/api/queues/quorum/replicas/on/{node}/grow", administrator, s.growReplicas)
-	s.handleUnless(closed, del, "/api/queues/quorum/replicas/on/{node}/shrink", administrator, s.shrinkReplicas)
-	s.handleUnless(closed, post, "/api/warren/replicas/grow", administrator, s.growToCount)
-	s.handle(post, "/api/rebalance/queues", administrator, s.rebalanceAll)
-	s.handle(post, "/api/warren/rebalance", administrator, s.rebalanceSelected)
-}
-
 // failure is how RabbitMQ says here that something is not.
 type failure struct {
 	Status string `json:"status"`
 	Reason string `json:"reason"`
 }
 
-func (s *Server) quorumStatus(w http.ResponseWriter, r *http.Request, p params) {
-	q, _, ok := s.findQueue(w, p)
-	if !ok {
-		return
+func (s *replicaAPI) quorumStatus(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	q, err := s.defs.FindQueue(p)
+	if err != nil {
+		return err
 	}
 	if q.Group == 0 {
-		reply(w, http.StatusServiceUnavailable, failure{"failed", notReplicated})
-		return
+		return &api.Error{Status: http.StatusServiceUnavailable, Body: failure{"failed", notReplicated}}
 	}
 	rows := []replicaJSON{}
-	for _, replica := range s.cfg.Replicas.Replicas(r.Context(), q.Group) {
+	for _, replica := range s.replicas.Replicas(r.Context(), q.Group) {
 		rows = append(rows, replica.row())
 	}
-	reply(w, http.StatusOK, rows)
+	return api.Reply(w, rows)
 }
 
 // changeReplicas changes those of the queue that the path names, on the node that the body names.
-func (s *Server) changeReplicas(what string, change func(Replicas, context.Context, uint64, string) error) handler {
-	return func(w http.ResponseWriter, r *http.Request, p params) {
-		q, _, ok := s.findQueue(w, p)
-		if !ok {
-			return
+func (s *replicaAPI) changeReplicas(what string, change func(Replicas, context.Context, uint64, string) error) api.Handler {
+	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
+		q, err := s.defs.FindQueue(p)
+		if err != nil {
+			return err
 		}
-		node, ok := nodeIn(w, r)
-		if !ok {
-			return
+		node, err := nodeIn(r)
+		if err != nil {
+			return err
 		}
 		if q.Group == 0 {
-			unavailable(w, errors.New(notReplicated))
-			return
+			return api.Unavailable(errors.New(notReplicated))
 		}
-		if err := change(s.cfg.Replicas, r.Context(), q.Group, node); err != nil {
-			unavailable(w, err)
-			return
+		if err := change(s.replicas, r.Context(), q.Group, node); err != nil {
+			return api.Unavailable(err)
 		}
-		s.audit(r, "replicas."+what, "vhost", q.VHost, "queue", q.Name, "group", q.Group, "node", node)
+		s.audit.Record(r, "replicas."+what, "vhost", q.VHost, "queue", q.Name, "group", q.Group, "node", node)
 		if r.Method == http.MethodDelete {
 			w.WriteHeader(http.StatusAccepted) // it goes when another has taken its place
-			return
+			return nil
 		}
-		done(w, false)
+		return api.Done(w, false)
 	}
 }
 
 // nodeIn is the node that the body names; it answers the request if there is none.
-func nodeIn(w http.ResponseWriter, r *http.Request) (node string, ok bool) {
-	f, ok := body(w, r, "node")
+func nodeIn(r *http.Request) (node string, err error) {
+	f, err := api.Body(r, "node")
+	if err != nil {
+		return "", err
+	}
+	node, ok := f.OptionalString("node")
 	if !ok {
-		return "", false
+		return "", api.BadRequest("node must be a string")
 	}
-	if node, ok = f.OptionalString("node"); !ok {
-		badRequest(w, "node must be a string")
-	}
-	return node, ok
-}
-
-func unavailable(w http.ResponseWriter, err error) {
-	reply(w, http.StatusServiceUnavailable, problem{"service_unavailable", err.Error()})
+	return node, nil
 }
 
 // growReplicas gives a node replicas of the groups of queues whose names match.
-func (s *Server) growReplicas(w http.ResponseWriter, r *http.Request, p params) {
-	if !slices.Contains(s.cfg.Nodes.Names(), p["node"]) {
-		missing(w)
-		return
+func (s *replicaAPI) growReplicas(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if !slices.Contains(s.nodes.Names(), p["node"]) {
+		return api.ErrMissing
 	}
-	f, ok := body(w, r, "vhost_pattern", "queue_pattern", "strategy")
-	if !ok {
-		return
+	f, err := api.Body(r, "vhost_pattern", "queue_pattern", "strategy")
+	if err != nil {
+		return err
 	}
-	s.grow(w, r, f, []any{"node", p["node"]}, func(group uint64, _ int) error { return s.cfg.Replicas.AddReplica(r.Context(), group, p["node"]) })
+	return s.grow(w, r, f, []any{"node", p["node"]}, func(group uint64, _ int) error { return s.replicas.AddReplica(r.Context(), group, p["node"]) })
 }
 
 // growToCount gives the groups of queues whose names match so many replicas.
-func (s *Server) growToCount(w http.ResponseWriter, r *http.Request, _ params) {
-	f, ok := body(w, r, "count", "vhost_pattern", "queue_pattern", "strategy")
-	if !ok {
-		return
+func (s *replicaAPI) growToCount(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+	f, err := api.Body(r, "count", "vhost_pattern", "queue_pattern", "strategy")
+	if err != nil {
+		return err
 	}
 	count, ok := f.Int("count")
 	if !ok || count <= 0 {
-		badRequest(w, "count must be a positive integer")
-		return
+		return api.BadRequest("count must be a positive integer")
 	}
-	s.grow(w, r, f, []any{"count", count}, func(group uint64, members int) error {
+	return s.grow(w, r, f, []any{"count", count}, func(group uint64, members int) error {
 		to := int(count)
 		if f["strategy"] == "even" {
 			to = min(to, members+1) // then it is odd
 		}
-		return s.cfg.Replicas.GrowGroup(r.Context(), group, to)
+		return s.replicas.GrowGroup(r.Context(), group, to)
 	})
 }
 
 // grow lets the groups that a body asks for have more replicas; by is for the audit.
-func (s *Server) grow(w http.ResponseWriter, r *http.Request, f spec.Object, by []any, add func(group uint64, members int) error) {
+func (s *replicaAPI) grow(w http.ResponseWriter, r *http.Request, f spec.Object, by []any, add func(group uint64, members int) error) error {
 	match, reason := matching(f)
 	if reason != "" {
-		badRequest(w, reason)
-		return
+		return api.BadRequest(reason)
 	}
 	var errs []error
 	for group, members := range s.groups(match) {
@@ -194,11 +220,10 @@ func (s *Server) grow(w http.ResponseWriter, r *http.Request, f spec.Object, by 
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
-		unavailable(w, err)
-		return
+		return api.Unavailable(err)
 	}
-	s.audit(r, "replicas.grow", append(by, "vhosts", f["vhost_pattern"], "queues", f["queue_pattern"], "strategy", f["strategy"])...)
-	done(w, false)
+	s.audit.Record(r, "replicas.grow", append(by, "vhosts", f["vhost_pattern"], "queues", f["queue_pattern"], "strategy", f["strategy"])...)
+	return api.Done(w, false)
 }
 
 // matching makes the patterns of a request one function.
@@ -222,9 +247,9 @@ func matching(f spec.Object) (match func(*topology.Queue) bool, reason string) {
 }
 
 // groups are those of the replicated queues that match, with how many members each has.
-func (s *Server) groups(match func(*topology.Queue) bool) map[uint64]int {
+func (s *replicaAPI) groups(match func(*topology.Queue) bool) map[uint64]int {
 	one := make(map[uint64]topology.Queue) // of each group
-	s.cfg.Definitions.View(func(t *topology.Topology) {
+	s.defs.View(func(t *topology.Topology) {
 		for _, vhost := range t.VHosts() {
 			for _, q := range t.Queues(vhost) {
 				if _, known := one[q.Group]; q.Group != 0 && !known && match(q) {
@@ -235,21 +260,21 @@ func (s *Server) groups(match func(*topology.Queue) bool) map[uint64]int {
 	})
 	groups := make(map[uint64]int, len(one))
 	for id, q := range one {
-		groups[id] = len(s.cfg.Queues.Place(&q).Members)
+		groups[id] = len(s.placeOf(&q).Members)
 	}
 	return groups
 }
 
 // shrinkReplicas takes all replicas from a node.
-func (s *Server) shrinkReplicas(w http.ResponseWriter, r *http.Request, p params) {
+func (s *replicaAPI) shrinkReplicas(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	var errs []error
 	for group := range s.groups(func(*topology.Queue) bool { return true }) {
-		errs = append(errs, s.cfg.Replicas.RemoveReplica(r.Context(), group, p["node"]))
+		errs = append(errs, s.replicas.RemoveReplica(r.Context(), group, p["node"]))
 	}
 	if err := errors.Join(errs...); err != nil {
-		unavailable(w, err)
-		return
+		return api.Unavailable(err)
 	}
-	s.audit(r, "replicas.shrink", "node", p["node"])
+	s.audit.Record(r, "replicas.shrink", "node", p["node"])
 	w.WriteHeader(http.StatusAccepted)
+	return nil
 }

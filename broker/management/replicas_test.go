@@ -11,13 +11,13 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// shelf is Replicas that remembers what it was told.
-type shelf struct {
+// fakeReplicas is Replicas that remembers what it was told.
+type fakeReplicas struct {
 	told   []string
 	refuse error
 }
 
-func (s *shelf) Replicas(context.Context, uint64) []Replica {
+func (s *fakeReplicas) Replicas(context.Context, uint64) []Replica {
 	return []Replica{
 		{Node: "n1", Voter: true, State: "leader", Last: 9, Applied: 8, Committed: 8, Snapshot: 3, Term: 2, Version: 1},
 		{Node: "n2", Err: errors.New("gone")},
@@ -25,30 +25,30 @@ func (s *shelf) Replicas(context.Context, uint64) []Replica {
 	}
 }
 
-func (s *shelf) tell(what string, group uint64, node string) error {
+func (s *fakeReplicas) tell(what string, group uint64, node string) error {
 	s.told = append(s.told, fmt.Sprint(what, " ", group, " ", node))
 	return s.refuse
 }
 
-func (s *shelf) AddReplica(_ context.Context, group uint64, node string) error {
+func (s *fakeReplicas) AddReplica(_ context.Context, group uint64, node string) error {
 	return s.tell("add", group, node)
 }
-func (s *shelf) GrowGroup(_ context.Context, group uint64, count int) error {
+func (s *fakeReplicas) GrowGroup(_ context.Context, group uint64, count int) error {
 	return s.tell("grow", group, fmt.Sprint(count))
 }
-func (s *shelf) RemoveReplica(_ context.Context, group uint64, node string) error {
+func (s *fakeReplicas) RemoveReplica(_ context.Context, group uint64, node string) error {
 	return s.tell("remove", group, node)
 }
-func (s *shelf) Lead(_ context.Context, group uint64, node string) error {
+func (s *fakeReplicas) Lead(_ context.Context, group uint64, node string) error {
 	return s.tell("lead", group, node)
 }
 
-func (s *shelf) Rebalance(context.Context) error { return s.tell("rebalance", 0, "") }
+func (s *fakeReplicas) Rebalance(context.Context) error { return s.tell("rebalance", 0, "") }
 
-func (s *shelf) Lost(context.Context) ([]Remains, error) {
+func (s *fakeReplicas) Lost(context.Context) ([]Remains, error) {
 	return []Remains{{Group: 7, Missing: []string{"n2", "n3"}, Heir: "n1"}}, s.refuse
 }
-func (s *shelf) Recover(_ context.Context, group uint64) (Remains, error) {
+func (s *fakeReplicas) Recover(_ context.Context, group uint64) (Remains, error) {
 	return Remains{Group: group, Missing: []string{"n2", "n3"}, Heir: "n1"}, s.tell("recover", group, "")
 }
 

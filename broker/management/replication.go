@@ -8,9 +8,31 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/topology"
 )
+
+// groupAPI serves the state of the cluster and its queue groups, and forced recovery.
+type groupAPI struct {
+	defs     api.Catalog
+	audit    *auditlog.Log
+	peers    nodequery.Client
+	nodes    Nodes
+	replicas Replicas
+	health   func() Health
+}
+
+func (s *groupAPI) routes() []api.Route {
+	return []api.Route{
+		{Match: "GET /api/warren/cluster", Tag: api.Monitoring, Handler: s.getCluster, Response: clusterJSON{}},
+		{Match: "GET /api/warren/groups", Tag: api.Monitoring, Handler: s.listGroups, Query: api.Listing, Response: []groupJSON{}},
+		{Match: "PUT /api/warren/groups/{group}/leader", Tag: api.Administrator, Handler: s.leadGroup, Selects: true, Body: "node:string!"},
+		{Match: "GET /api/warren/recovery", Tag: api.Monitoring, Handler: s.listLost, Query: api.Listing, Response: []Remains{}},
+		{Match: "POST /api/warren/recovery/{group}", Tag: api.Administrator, Handler: s.recoverGroup, Response: Remains{}},
+	}
+}
 
 // Sight is a node's local view of the cluster: the nodes that it can reach, its disk latency, and
 // the queue groups that it has replicas of.
@@ -122,27 +144,18 @@ type groupReplicaJSON struct {
 func (r *groupReplicaJSON) live() bool { return r.Alive && r.Voter && !r.Damaged && r.Heard == 0 }
 
 // follows tells whether a majority with this replica in it need not wait for it.
-func (r *groupReplicaJSON) follows() bool { return r.live() && !r.catchingUp && r.Behind <= lagging }
+func (r *groupReplicaJSON) follows() bool { return r.live() && !r.catchingUp && r.Behind <= maxLag }
 
 // groupStates are how a group may be, the worst first.
 var groupStates = []string{"no leader", "damaged", "under-replicated", "lagging", "ok"}
 
-// lagging is how many entries a replica may lack until its group is said to lag: at full
+// maxLag is how many entries a replica may lack until its group is said to lag: at full
 // speed some are always on their way.
-const lagging = 1000
-
-func (s *Server) replicationRoutes() {
-	s.handle(get, "/api/warren/cluster", monitor, s.getCluster)
-	s.handle(get, "/api/warren/groups", monitor, s.listGroups)
-	s.handle(put, "/api/warren/groups/{group}/leader", administrator, s.leadGroup)
-	s.handle(get, "/api/warren/recovery", monitor, s.listLost)
-	s.handle(post, "/api/warren/recovery/{group}", administrator, s.recoverGroup)
-	s.handle(get, "/api/warren/audit", administrator, s.listAudit)
-}
+const maxLag = 1000
 
 // clusterViews asks every node for its view of the cluster.
-func (s *Server) clusterViews(ctx context.Context) []Sight {
-	return nodequery.Collect[Sight](ctx, s.nodeClient(), nodequery.Request{Kind: nodequery.ClusterView})
+func (s *groupAPI) clusterViews(ctx context.Context) []Sight {
+	return nodequery.Collect[Sight](ctx, s.peers, nodequery.Request{Kind: nodequery.ClusterView})
 }
 
 // clusterJSON is the cluster as its nodes see it.
@@ -164,10 +177,10 @@ type clusterNodeJSON struct {
 	Clock        *ClockSkew        `json:"clock,omitempty"`
 }
 
-func (s *Server) getCluster(w http.ResponseWriter, r *http.Request, _ params) {
+func (s *groupAPI) getCluster(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	all := clusterJSON{Nodes: []clusterNodeJSON{}, Sight: make(map[string]map[string]bool), RoundTrips: make(map[string]map[string]float64)}
 	sights := s.clusterViews(r.Context())
-	all.Tolerance = tolerance(s.cfg.Health(), sights, s.groupStatuses(sights))
+	all.Tolerance = tolerance(s.health(), sights, s.groupStatuses(sights))
 	for _, n := range sights {
 		leads := 0
 		for _, g := range n.Groups {
@@ -178,16 +191,16 @@ func (s *Server) getCluster(w http.ResponseWriter, r *http.Request, _ params) {
 		all.Nodes = append(all.Nodes, clusterNodeJSON{n.Node, n.Zone, leads, len(n.Groups), n.SyncTime, n.Transactions, n.Clock})
 		all.Sight[n.Node], all.RoundTrips[n.Node] = make(map[string]bool), make(map[string]float64)
 		maps.Copy(all.RoundTrips[n.Node], n.RoundTrips)
-		for _, other := range s.cfg.Nodes.Names() {
+		for _, other := range s.nodes.Names() {
 			all.Sight[n.Node][other] = slices.Contains(n.Sees, other)
 		}
 	}
-	reply(w, http.StatusOK, all)
+	return api.Reply(w, all)
 }
 
-func (s *Server) listGroups(w http.ResponseWriter, r *http.Request, _ params) {
+func (s *groupAPI) listGroups(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	queues := make(map[uint64]int)
-	s.cfg.Definitions.View(func(t *topology.Topology) {
+	s.defs.View(func(t *topology.Topology) {
 		for _, vhost := range t.VHosts() {
 			for _, q := range t.Queues(vhost) {
 				queues[q.Group]++
@@ -201,13 +214,13 @@ func (s *Server) listGroups(w http.ResponseWriter, r *http.Request, _ params) {
 	slices.SortFunc(list, func(a, b groupJSON) int {
 		return cmp.Or(cmp.Compare(slices.Index(groupStates, a.State), slices.Index(groupStates, b.State)), cmp.Compare(a.ID, b.ID))
 	})
-	replyList(w, r, list)
+	return api.ReplyList(w, r, list)
 }
 
 // groupStatuses returns the status of every queue group, based on the nodes' views.
-func (s *Server) groupStatuses(sights []Sight) []groupJSON {
+func (s *groupAPI) groupStatuses(sights []Sight) []groupJSON {
 	list := []groupJSON{}
-	for _, plan := range s.cfg.Nodes.Groups() {
+	for _, plan := range s.nodes.Groups() {
 		list = append(list, groupOf(plan, sights))
 	}
 	return list
@@ -273,7 +286,7 @@ func groupOf(plan GroupPlan, sights []Sight) groupJSON {
 			look.Voter, look.Behind, look.Bytes, look.Since, look.Heard = f.Voter, leader.Last-min(f.Last, leader.Last), f.Bytes, f.Since, f.Heard
 			look.catchingUp = m.NoLeader || f.Overdue
 		}
-		damaged, missing, behind = damaged || look.Damaged, missing || !alive || !look.Voter, behind || look.Behind > lagging
+		damaged, missing, behind = damaged || look.Damaged, missing || !alive || !look.Voter, behind || look.Behind > maxLag
 		g.Replicas = append(g.Replicas, look)
 	}
 	switch {
@@ -303,27 +316,26 @@ func voterNames(plan GroupPlan, leader GroupMember) []string {
 }
 
 // groupNamed is the group that the path names; it answers the request if there is none.
-func (s *Server) groupNamed(w http.ResponseWriter, p params) (id uint64, ok bool) {
+func (s *groupAPI) groupNamed(p api.Params) (uint64, error) {
 	id, err := strconv.ParseUint(p["group"], 10, 64)
-	if ok = err == nil && slices.ContainsFunc(s.cfg.Nodes.Groups(), func(g GroupPlan) bool { return g.ID == id }); !ok {
-		missing(w)
+	if err != nil || !slices.ContainsFunc(s.nodes.Groups(), func(g GroupPlan) bool { return g.ID == id }) {
+		return 0, api.ErrMissing
 	}
-	return id, ok
+	return id, nil
 }
 
-func (s *Server) leadGroup(w http.ResponseWriter, r *http.Request, p params) {
-	id, ok := s.groupNamed(w, p)
-	if !ok {
-		return
+func (s *groupAPI) leadGroup(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	id, err := s.groupNamed(p)
+	if err != nil {
+		return err
 	}
-	node, ok := nodeIn(w, r)
-	if !ok {
-		return
+	node, err := nodeIn(r)
+	if err != nil {
+		return err
 	}
-	if err := s.cfg.Replicas.Lead(r.Context(), id, node); err != nil {
-		unavailable(w, err)
-		return
+	if err := s.replicas.Lead(r.Context(), id, node); err != nil {
+		return api.Unavailable(err)
 	}
-	s.audit(r, "group.lead", "group", id, "node", node)
-	done(w, false)
+	s.audit.Record(r, "group.lead", "group", id, "node", node)
+	return api.Done(w, false)
 }

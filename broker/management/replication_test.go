@@ -2,13 +2,14 @@ package management
 
 import (
 	"encoding/json"
-	"fmt"
 	"net"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -146,7 +147,7 @@ func TestTheAuditIsKept(t *testing.T) {
 		}
 	}
 	_, answer := w.do("GET /api/warren/audit?text=two")
-	var lines []auditLine
+	var lines []auditlog.AuditLine
 	if err := json.Unmarshal([]byte(answer), &lines); err != nil || len(lines) != 1 || lines[0].Who != "local" || lines[0].Node != "n1" {
 		t.Errorf("%s, %v", answer, err)
 	}
@@ -156,20 +157,12 @@ func TestTheAuditIsKept(t *testing.T) {
 	if log := w.log.String(); !strings.Contains(log, want) || !strings.Contains(log, "category=definitions") {
 		t.Errorf("the log has no %s with its category: %s", want, log)
 	}
-	for range auditKept {
-		w.server.changes.add(auditLine{At: time.Now().Add(time.Hour).UnixMilli()})
+	time.Sleep(2 * time.Millisecond) // events are ordered by their millisecond
+	for range auditlog.MaxEvents {
+		w.server.audit.RecordAs(&api.Caller{}, "later")
 	}
 	if _, answer = w.do("GET /api/warren/audit"); !strings.Contains(answer, `"queue":"orders"`) {
 		t.Error("changes by operators push those by clients out")
-	}
-	var l auditLog
-	for i := range auditKept + 5 {
-		l.add(auditLine{At: int64(i)})
-	}
-	all := l.all()
-	starts := func(i, at int) bool { return strings.HasPrefix(string(all[i]), fmt.Sprintf(`{"at":%d,`, at)) }
-	if len(all) != auditKept || !starts(0, 5) || !starts(auditKept-1, auditKept+4) {
-		t.Errorf("%d lines are kept, from %s to %s", len(all), all[0], all[len(all)-1])
 	}
 }
 

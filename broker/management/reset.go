@@ -4,26 +4,26 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
-// hasNode says whether the cluster has the node that the path names, if any; if not, it answers
+// checkNode says whether the cluster has the node that the path names, if any; if not, it answers
 // the request.
-func (s *Server) hasNode(w http.ResponseWriter, p params) bool {
+func (s *nodeAPI) checkNode(p api.Params) error {
 	node, named := p["node"]
-	if named && !slices.Contains(s.cfg.Nodes.Names(), node) {
-		missing(w)
-		return false
+	if named && !slices.Contains(s.nodes.Names(), node) {
+		return api.ErrMissing
 	}
-	return true
+	return nil
 }
 
 // resetStatistics lets a node, or all, forget how things stood before: rates and samples begin anew.
-func (s *Server) resetStatistics(w http.ResponseWriter, r *http.Request, p params) {
-	if !s.hasNode(w, p) {
-		return
+func (s *nodeAPI) resetStatistics(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if err := s.checkNode(p); err != nil {
+		return err
 	}
-	s.nodeClient().Query(r.Context(), nodequery.Request{Kind: nodequery.ResetStats, Name: p["node"]})
-	s.audit(r, "statistics.reset", "node", p["node"])
-	done(w, false)
+	s.peers.Query(r.Context(), nodequery.Request{Kind: nodequery.ResetStats, Name: p["node"]})
+	s.audit.Record(r, "statistics.reset", "node", p["node"])
+	return api.Done(w, false)
 }

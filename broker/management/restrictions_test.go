@@ -31,8 +31,7 @@ func TestWhatIsRestrictedIsForTheControlSocketAlone(t *testing.T) {
 		w.addUser("adm", "administrator", "/")
 		w.health.MetadataReady, w.health.InService = true, true
 		w.server.cfg.Restrictions = c.restrictions
-		w.server.router, w.server.served = router{}, nil
-		w.server.routes()
+		w.rewire()
 		method := http.MethodGet
 		if c.path == replica {
 			method = http.MethodPost

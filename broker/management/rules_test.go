@@ -128,6 +128,7 @@ func TestOnlyAdministratorsDeleteExclusiveQueues(t *testing.T) {
 func TestRelaxedRedeclareApplies(t *testing.T) {
 	w := newWorld(t)
 	w.server.cfg.Core.RelaxedRedeclare = true
+	w.rewire()
 	w.steps([]step{
 		{`PUT /api/queues/%2F/q {"durable":true,"arguments":{"x-queue-type":"quorum"}}`, 201, ""},
 		{`PUT /api/queues/%2F/q {"durable":true}`, 204, ""},
@@ -148,6 +149,7 @@ func (q *countingQueues) Counts(context.Context, queue.ID) (uint64, int, error) 
 func TestDeclaresAreCountedAndReachTheLeader(t *testing.T) {
 	w, counters, queues := newWorld(t), new(stats.Node), new(countingQueues)
 	w.server.cfg.Core = core.Config{Stats: counters, Queues: queues}
+	w.rewire()
 	const put = `PUT /api/queues/%2F/q {"arguments":{"x-expires":60000}}`
 	w.steps([]step{{put, 201, ""}, {put, 204, ""}})
 	if queues.declares != 1 {

@@ -3,10 +3,10 @@ package management
 import (
 	"fmt"
 	"net/http"
-	"net/url"
 	"strconv"
 	"time"
 
+	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/stats"
 )
 
@@ -40,7 +40,8 @@ const samplesMax = 500
 
 // rangesOf reads which samples a request wants: for each family of figures an age and a
 // step in seconds, or says why not. What is no number is not asked for.
-func rangesOf(q url.Values, now time.Time) (r stats.Ranges, refusal string) {
+func ranges(request *http.Request) (r stats.Ranges, err error) {
+	q, now := request.URL.Query(), time.Now()
 	for family, prefix := range [stats.Families]string{"lengths", "msg_rates", "data_rates", "node_stats"} {
 		age, errAge := strconv.ParseInt(q.Get(prefix+"_age"), 10, 64)
 		step, errStep := strconv.ParseInt(q.Get(prefix+"_incr"), 10, 64)
@@ -48,29 +49,11 @@ func rangesOf(q url.Values, now time.Time) (r stats.Ranges, refusal string) {
 			continue
 		}
 		if age <= 0 || step <= 0 || age/step > samplesMax {
-			return r, fmt.Sprintf("Invalid range parameters: age %d, incr %d", age, step)
+			return r, api.BadRequest(fmt.Sprintf("Invalid range parameters: age %d, incr %d", age, step))
 		}
 		r[family] = stats.Range{Last: now.Unix() / step * step, Step: step, Count: int(age/step) + 1}
 	}
-	return r, ""
-}
-
-// ranges is rangesOf for a request, which it answers when that fails.
-func ranges(w http.ResponseWriter, r *http.Request) (asked stats.Ranges, ok bool) {
-	asked, refusal := rangesOf(r.URL.Query(), time.Now())
-	if refusal != "" {
-		badRequest(w, refusal)
-	}
-	return asked, refusal == ""
-}
-
-// rangesOfList is ranges for a list under a vhost or a user, which must exist.
-func (s *Server) rangesOfList(w http.ResponseWriter, r *http.Request, p params) (asked stats.Ranges, ok bool) {
-	if !s.known(p) {
-		missing(w)
-		return asked, false
-	}
-	return ranges(w, r)
+	return r, nil
 }
 
 // detail shows how one column moves.

@@ -34,7 +34,7 @@ func (w *world) ChangeScheduled(_ context.Context, _ queue.ID, c leader.Schedule
 
 func TestScheduledMessageRoutes(t *testing.T) {
 	const path = "/api/queues/%2F/q1/scheduled"
-	inhabited(t).steps([]step{
+	populatedWorld(t).steps([]step{
 		{"GET " + path + "?limit=2", 200, `"next":"2000-2"`},
 		{"GET " + path + "?after=2000-2", 200, `{"messages":[{"number":3,"message_id":"m","deliver_at":3000,`},
 		{"GET " + path + "?after=2000-2", 200, `"next":null`},

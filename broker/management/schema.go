@@ -6,6 +6,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
 // object is one of JSON's.
@@ -51,20 +53,20 @@ func (s schemas) named(t reflect.Type) object {
 	if known, ok := s[name].(object); ok {
 		return s.keep(name, known)
 	}
-	schema, members := object{"type": "object"}, membersOf(t)
+	schema, members := object{"type": "object"}, api.FieldsOf(t)
 	properties, required := make(object), []string{}
-	for _, key := range sortedKeys(members) {
-		if key == others {
+	for _, key := range api.SortedKeys(members) {
+		if key == api.Inline {
 			schema["additionalProperties"] = s.figure()
 			continue
 		}
 		m := members[key]
-		property := s.of(t.FieldByIndex(m.index).Type)
-		if m.renamed != "" {
-			property["deprecated"], property["description"] = true, "Deprecated: use "+m.renamed+"."
+		property := s.of(t.FieldByIndex(m.Index).Type)
+		if m.Renamed != "" {
+			property["deprecated"], property["description"] = true, "Deprecated: use "+m.Renamed+"."
 		}
 		properties[key] = property
-		if !m.optional {
+		if !m.Optional {
 			required = append(required, key)
 		}
 	}
@@ -74,7 +76,7 @@ func (s schemas) named(t reflect.Type) object {
 
 // page is what a list comes as, page by page: QueuePage for queues.
 func (s schemas) page(list reflect.Type) object {
-	whole := s.named(reflect.TypeFor[pageJSON]())
+	whole := s.named(reflect.TypeFor[api.PageJSON]())
 	if list.Elem().Kind() == reflect.Interface {
 		return whole
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
@@ -119,16 +120,15 @@ func keyValueLists(v any) any {
 	return list
 }
 
-func (s *Server) connectionSessions(w http.ResponseWriter, r *http.Request, p params) {
-	c, ok := s.findConnection(w, r, p)
-	if !ok {
-		return
+func (s *clientAPI) connectionSessions(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	c, err := s.findConnection(r, p)
+	if err != nil {
+		return err
 	}
 	if !strings.HasSuffix(c.Protocol, "AMQP 1-0") {
-		badRequest(w, "connection does not use AMQP 1.0")
-		return
+		return api.BadRequest("connection does not use AMQP 1.0")
 	}
-	list := nodequery.Collect[Session](r.Context(), s.nodeClient(), nodequery.Request{Kind: nodequery.Sessions, Name: c.Name})
+	list := nodequery.Collect[Session](r.Context(), s.peers, nodequery.Request{Kind: nodequery.Sessions, Name: c.Name})
 	slices.SortFunc(list, func(a, b Session) int { return cmp.Compare(a.Channel, b.Channel) })
-	replyList(w, r, list)
+	return api.ReplyList(w, r, list)
 }

@@ -12,6 +12,7 @@ import (
 func TestTheSettingsInForceAreToldAsErlangsTerms(t *testing.T) {
 	w := newWorld(t)
 	w.server.cfg.Settings = []Setting{{"heartbeat", "60"}, {"listeners.tcp.default", ":5672"}, {"zone", ""}}
+	w.rewire()
 	w.steps([]step{
 		{"GET /api/config/effective", 200, "[{warren,[{heartbeat,<<\"60\">>},\n          {'listeners.tcp.default',<<\":5672\">>},\n          {zone,<<>>}]}]"},
 	})
@@ -23,6 +24,7 @@ func TestWhatIsConfiguredCounts(t *testing.T) {
 	c := &w.server.cfg
 	c.ClusterTags, c.NodeTags = map[string]string{"region": "eu"}, map[string]string{"role": "spare"}
 	c.SessionTimeout, c.MaxBodyBytes, c.Passwords.Hashing = 90*time.Minute, 200, auth.SHA512
+	w.rewire()
 	for _, x := range []struct {
 		request, want string
 	}{

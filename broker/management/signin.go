@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/auth/oauth2"
+	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
 // Login is how people log in to the page.
@@ -39,16 +40,16 @@ type resourceServerJSON struct {
 	Scopes   string `json:"oauth_scopes"`
 }
 
-func (s *Server) authSettings(w http.ResponseWriter, _ *http.Request, _ params) {
-	how := authJSON{Enabled: len(s.cfg.Login.At) > 0}
+func (s *loginAPI) authSettings(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
+	how := authJSON{Enabled: len(s.methods.At) > 0}
 	if how.Enabled {
-		how.WithoutPassword = !s.cfg.Login.Passwords
+		how.WithoutPassword = !s.methods.Passwords
 		how.ResourceServers = make(map[string]resourceServerJSON)
 	}
-	for i, at := range s.cfg.Login.At {
+	for i, at := range s.methods.At {
 		how.ResourceServers[at.Server] = resourceServerJSON{at.Server, at.Label, i + 1, at.Provider, at.MetadataURL, at.ClientID, at.Scopes}
 	}
-	reply(w, http.StatusOK, how)
+	return api.Reply(w, how)
 }
 
 // What the page needs before anybody has logged in lies beside its files, not in the API, which wants to know who asks.
@@ -59,12 +60,14 @@ const (
 	callback = "js/oidc-oauth/login-callback.html"
 )
 
-// beside answers with the page, if there is one, and with what it needs before a login.
-func (s *Server) beside(page http.Handler) http.HandlerFunc {
+// withLoginFiles answers with the page, if there is one, and with what it needs before a login.
+func (s *loginAPI) withLoginFiles(page http.Handler) http.HandlerFunc {
 	if page == nil {
-		return func(w http.ResponseWriter, _ *http.Request) { missing(w) }
+		return func(w http.ResponseWriter, _ *http.Request) { api.WriteError(w, api.ErrMissing) }
 	}
-	own := map[string]http.HandlerFunc{"/" + loginMethodsFile: s.loginMethods, "/" + providerRedirect: s.signIn, "/" + callback: comeBack}
+	own := map[string]func(http.ResponseWriter, *http.Request) error{
+		"/" + loginMethodsFile: s.loginMethods, "/" + providerRedirect: s.signIn, "/" + callback: loginCallback,
+	}
 	return func(w http.ResponseWriter, r *http.Request) {
 		h, ok := own[r.URL.Path]
 		if !ok {
@@ -73,7 +76,9 @@ func (s *Server) beside(page http.Handler) http.HandlerFunc {
 		}
 		w.Header().Set("Cache-Control", "no-cache")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
-		h(w, r)
+		if err := h(w, r); err != nil {
+			api.WriteError(w, err)
+		}
 	}
 }
 
@@ -88,24 +93,25 @@ type loginProviderJSON struct {
 	Label    string `json:"label"`
 }
 
-func (s *Server) loginMethods(w http.ResponseWriter, _ *http.Request) {
-	ways := loginMethodsJSON{Passwords: s.cfg.Login.Passwords || len(s.cfg.Login.At) == 0, Providers: []loginProviderJSON{}}
-	for _, at := range s.cfg.Login.At {
+func (s *loginAPI) loginMethods(w http.ResponseWriter, _ *http.Request) error {
+	ways := loginMethodsJSON{Passwords: s.methods.Passwords || len(s.methods.At) == 0, Providers: []loginProviderJSON{}}
+	for _, at := range s.methods.At {
 		ways.Providers = append(ways.Providers, loginProviderJSON{at.Server, cmp.Or(at.Label, at.Server)})
 	}
-	reply(w, http.StatusOK, ways)
+	return api.Reply(w, ways)
 }
 
-// comeBack leads who comes from there on to the page, which knows what to do with a code.
-func comeBack(w http.ResponseWriter, r *http.Request) {
+// loginCallback leads who comes from there on to the page, which knows what to do with a code.
+func loginCallback(w http.ResponseWriter, r *http.Request) error {
 	w.Header().Set("Location", "../../?"+r.URL.RawQuery) // as the browser sees it: there may be a prefix
 	w.Header().Set("Referrer-Policy", "no-referrer")
 	w.WriteHeader(http.StatusFound)
+	return nil
 }
 
 var (
-	errElsewhere = errors.New("OAuth 2 login must start from the management UI, opened over HTTPS or on localhost; if you use another address, set management_url to that address")
-	errUnproven  = errors.New("cannot verify the address of the management UI; set management_url to its public URL. " +
+	errForeignPage    = errors.New("OAuth 2 login must start from the management UI, opened over HTTPS or on localhost; if you use another address, set management_url to that address")
+	errUnverifiedPage = errors.New("cannot verify the address of the management UI; set management_url to its public URL. " +
 		"When management.oauth_client_secret is set, the node needs either management_url or a TLS certificate for the host name")
 )
 
@@ -118,62 +124,59 @@ func (l *Login) back(r *http.Request, page string, secret bool) (string, error) 
 	}
 	u, err := url.Parse(page)
 	if err != nil || u.Host != r.Host {
-		return "", errElsewhere
+		return "", errForeignPage
 	}
 	ip := net.ParseIP(u.Hostname())
 	switch here := u.Hostname() == "localhost" || (ip != nil && ip.IsLoopback()); { // the browser's own machine
 	case u.Scheme != "https" && !(here && u.Scheme == "http"): // others on the way could read the code
-		return "", errElsewhere
+		return "", errForeignPage
 	case secret && !here && (l.Certified == nil || !l.Certified(u.Hostname())):
-		return "", errUnproven
+		return "", errUnverifiedPage
 	}
 	return (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).JoinPath(callback).String(), nil
 }
 
-// at is where people log in for a resource server, and the address that they come back to; if neither is, it answers.
-func (s *Server) at(w http.ResponseWriter, r *http.Request, server, page string) (at *oauth2.SignIn, back string) {
-	i := slices.IndexFunc(s.cfg.Login.At, func(at *oauth2.SignIn) bool { return at.Server == server })
+// provider is where people log in for a resource server, and the address that they come back to; if neither is, it answers.
+func (s *loginAPI) provider(r *http.Request, server, page string) (at *oauth2.SignIn, back string, err error) {
+	i := slices.IndexFunc(s.methods.At, func(at *oauth2.SignIn) bool { return at.Server == server })
 	if i < 0 {
-		missing(w)
-		return nil, ""
+		return nil, "", api.ErrMissing
 	}
-	at = s.cfg.Login.At[i]
-	back, err := s.cfg.Login.back(r, page, at.ClientSecret != "")
+	at = s.methods.At[i]
+	back, err = s.methods.back(r, page, at.ClientSecret != "")
 	if err != nil {
-		badRequest(w, err.Error())
-		return nil, ""
+		return nil, "", api.BadRequest(err.Error())
 	}
-	return at, back
+	return at, back, nil
 }
 
 // signIn sends a browser to the identity provider of the resource server that it names.
-func (s *Server) signIn(w http.ResponseWriter, r *http.Request) {
+func (s *loginAPI) signIn(w http.ResponseWriter, r *http.Request) error {
 	q := r.URL.Query()
-	at, back := s.at(w, r, q.Get("resource"), q.Get("page_url"))
-	if at == nil {
-		return
+	at, back, err := s.provider(r, q.Get("resource"), q.Get("page_url"))
+	if err != nil {
+		return err
 	}
 	to, err := at.Address(r.Context(), back, q.Get("state"), q.Get("code_challenge"))
 	if err != nil {
-		unavailable(w, err)
-		return
+		return api.Unavailable(err)
 	}
 	http.Redirect(w, r, to, http.StatusFound)
+	return nil
 }
 
 // exchangeCode exchanges the authorization code in a login form for a token. If that fails, it responds to the
 // request.
-func (s *Server) exchangeCode(w http.ResponseWriter, r *http.Request) (tokenJSON, bool) {
+func (s *loginAPI) exchangeCode(w http.ResponseWriter, r *http.Request) (tokenJSON, error) {
 	f := r.PostForm
-	at, back := s.at(w, r, f.Get("resource"), f.Get("page_url"))
-	if at == nil {
-		return tokenJSON{}, false
+	at, back, err := s.provider(r, f.Get("resource"), f.Get("page_url"))
+	if err != nil {
+		return tokenJSON{}, err
 	}
 	token, lasts, err := at.Token(r.Context(), f.Get("code"), f.Get("code_verifier"), back)
 	if err != nil {
-		s.refuseLogin(w, r, err)
-		reply(w, http.StatusUnauthorized, problem{"not_authorized", "Login failed"})
-		return tokenJSON{}, false
+		s.gate.RefuseLogin(w, r, err)
+		return tokenJSON{}, api.NewError(http.StatusUnauthorized, "not_authorized", "Login failed")
 	}
-	return tokenJSON{"bearer", token, lasts.Seconds()}, true
+	return tokenJSON{"bearer", token, lasts.Seconds()}, nil
 }

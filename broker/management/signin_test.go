@@ -58,6 +58,7 @@ func TestACodeComesBackToThisPageAlone(t *testing.T) {
 			in.ClientSecret = "geheim"
 		}
 		w.server.cfg.Login = Login{At: []*oauth2.SignIn{oauth2.NewSignIn(in)}, Page: c.configured, Certified: func(host string) bool { return host == "warren.example" }}
+		w.rewire()
 		front := w.server.Handler(Front{Page: http.NotFoundHandler()})
 		ask := func(method, path string, form url.Values) *httptest.ResponseRecorder {
 			r := httptest.NewRequest(method, path, strings.NewReader(form.Encode()))
@@ -87,6 +88,7 @@ func TestThePageKnowsWherePeopleLogIn(t *testing.T) {
 	w := newWorld(t)
 	for _, id := range []string{"prod", "dev"} {
 		w.server.cfg.Login.At = append(w.server.cfg.Login.At, oauth2.NewSignIn(oauth2.SignInConfig{Server: id, Label: "the " + id, ClientID: "page", ClientSecret: "geheim", Provider: "https://" + id}))
+		w.rewire()
 	}
 	const ways = `{"passwords":false,"providers":[{"resource":"prod","label":"the prod"},{"resource":"dev","label":"the dev"}]}`
 	front := w.server.Handler(Front{Page: http.NotFoundHandler()})

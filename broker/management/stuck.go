@@ -11,12 +11,29 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 )
+
+// stuckAPI reports the queues and clients that hold messages up.
+type stuckAPI struct {
+	defs        api.Catalog
+	peers       nodequery.Client
+	nodes       Nodes
+	observer    Observer
+	local       Local
+	queueGroups *groupAPI
+}
+
+func (s *stuckAPI) routes() []api.Route {
+	return []api.Route{
+		{Match: "GET /api/warren/stuck", Tag: api.Management, Handler: s.stuck, Response: stuckJSON{}},
+	}
+}
 
 const (
 	maxStuck            = 100         // of each kind: a list of thousands would explain nothing
@@ -83,14 +100,14 @@ type recentConnections struct {
 }
 
 // stuck answers with what the caller may know of it.
-func (s *Server) stuck(w http.ResponseWriter, r *http.Request, _ params) {
-	caller := callerOf(r.Context())
-	ask := nodequery.Request{Kind: nodequery.Stuck, Limit: maxStuck, VHosts: s.visible(r.Context(), nil)}
-	if !caller.monitors() {
-		ask.Name = caller.user()
+func (s *stuckAPI) stuck(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+	caller := api.CallerOf(r.Context())
+	ask := nodequery.Request{Kind: nodequery.Stuck, Limit: maxStuck, VHosts: s.defs.Visible(r.Context(), nil)}
+	if !caller.CanMonitor() {
+		ask.Name = caller.User()
 	}
 	var sum stuckJSON
-	for _, part := range nodequery.Collect[stuckJSON](r.Context(), s.nodeClient(), ask) {
+	for _, part := range nodequery.Collect[stuckJSON](r.Context(), s.peers, ask) {
 		sum.add(&part)
 	}
 	if sum.Turnover < minChurnRate {
@@ -98,7 +115,7 @@ func (s *Server) stuck(w http.ResponseWriter, r *http.Request, _ params) {
 	}
 	sum.Leaderless = s.leaderlessQueues(r.Context(), ask.VHosts)
 	sum.cut()
-	reply(w, http.StatusOK, &sum)
+	return api.Reply(w, &sum)
 }
 
 func (j *stuckJSON) add(part *stuckJSON) {
@@ -115,7 +132,7 @@ func (j *stuckJSON) add(part *stuckJSON) {
 
 // cut keeps the worst of each kind.
 func (j *stuckJSON) cut() {
-	j.Newcomers = together(j.Newcomers)
+	j.Newcomers = mergeByOrigin(j.Newcomers)
 	worst(&j.Blocked)
 	worst(&j.Leaderless)
 	worst(&j.Unacknowledged, &j.Unconsumed, &j.Undelivered, &j.Paused)
@@ -123,8 +140,8 @@ func (j *stuckJSON) cut() {
 	worst(&j.Newcomers)
 }
 
-// together counts the connections of one user and host as one.
-func together(list []recentConnections) []recentConnections {
+// mergeByOrigin counts the connections of one user and host as one.
+func mergeByOrigin(list []recentConnections) []recentConnections {
 	of := make(map[[2]string]recentConnections)
 	for _, n := range list {
 		key := [2]string{n.User, n.PeerHost}
@@ -165,9 +182,9 @@ func (c stuckChannel) bad() (float64, string) {
 }
 
 // leaderlessQueues are those of some vhosts whose groups nobody leads.
-func (s *Server) leaderlessQueues(ctx context.Context, vhosts []string) (list []leaderlessQueue) {
-	sights, like := s.clusterViews(ctx), make(map[uint64]leaderlessQueue) // by group: its queues share all but their names
-	for _, plan := range s.cfg.Nodes.Groups() {
+func (s *stuckAPI) leaderlessQueues(ctx context.Context, vhosts []string) (list []leaderlessQueue) {
+	sights, like := s.queueGroups.clusterViews(ctx), make(map[uint64]leaderlessQueue) // by group: its queues share all but their names
+	for _, plan := range s.nodes.Groups() {
 		if g := groupOf(plan, sights); g.Leader == "" {
 			like[plan.ID] = leaderlessQueue{Members: plan.Replicas, Online: g.electors()}
 		}
@@ -175,7 +192,7 @@ func (s *Server) leaderlessQueues(ctx context.Context, vhosts []string) (list []
 	if len(like) == 0 {
 		return nil // as nearly always: no queue is looked at for that
 	}
-	s.cfg.Definitions.View(func(t *topology.Topology) {
+	s.defs.View(func(t *topology.Topology) {
 		for _, vhost := range vhosts {
 			for _, q := range t.Queues(vhost) {
 				if found, leaderless := like[q.Group]; leaderless {
@@ -188,11 +205,11 @@ func (s *Server) leaderlessQueues(ctx context.Context, vhosts []string) (list []
 	return list
 }
 
-// ownStuck returns this node's part of the response to a nodequery.Stuck request.
-func (s *Server) ownStuck(ctx context.Context, req *nodequery.Request) (j stuckJSON) {
-	second, now := s.cfg.Observer.Second(ctx), time.Now()
+// localStuck returns this node's part of the response to a nodequery.Stuck request.
+func (s *stuckAPI) localStuck(ctx context.Context, req *nodequery.Request) (j stuckJSON) {
+	second, now := s.observer.Second(ctx), time.Now()
 	clients := make(map[string]stuckClient)
-	for _, c := range s.cfg.Local.Connections("", second, &stats.Ranges{}) {
+	for _, c := range s.local.Connections("", second, &stats.Ranges{}) {
 		if req.Name != "" && req.Name != c.User {
 			continue
 		}
@@ -205,13 +222,13 @@ func (s *Server) ownStuck(ctx context.Context, req *nodequery.Request) (j stuckJ
 			j.Newcomers = append(j.Newcomers, recentConnections{c.User, c.PeerHost, c.UserProvidedName, 1})
 		}
 	}
-	for _, c := range s.cfg.Local.Channels("", second, &stats.Ranges{}) {
+	for _, c := range s.local.Channels("", second, &stats.Ranges{}) {
 		client, known := clients[c.ConnectionDetails.Name]
 		if !known { // it is another user's, or has come since
 			continue
 		}
 		rate := func(what string) float64 {
-			v, _ := memberAt(reflect.ValueOf(c.MessageStats), what+"_details.rate").(float64)
+			v, _ := api.FieldAt(reflect.ValueOf(c.MessageStats), what+"_details.rate").(float64)
 			return v
 		}
 		channel := stuckChannel{client, c.Number, rate("return_unroutable"), rate("drop_unroutable"), c.Uncommitted, c.UncommittedAcks}
@@ -222,7 +239,7 @@ func (s *Server) ownStuck(ctx context.Context, req *nodequery.Request) (j stuckJ
 			j.Transactional = append(j.Transactional, channel)
 		}
 	}
-	churn := s.cfg.Observer.Totals(ctx, &stats.Ranges{}).Churn
+	churn := s.observer.Totals(ctx, &stats.Ranges{}).Churn
 	j.Turnover = min(churn.Rate(stats.ChurnSchema, int(stats.ConnectionCreated)), churn.Rate(stats.ChurnSchema, int(stats.ConnectionClosed)))
 	s.addStuckQueues(ctx, &j, req)
 	j.cut()
@@ -230,17 +247,17 @@ func (s *Server) ownStuck(ctx context.Context, req *nodequery.Request) (j stuckJ
 }
 
 // addStuckQueues adds those of the queues that are led here.
-func (s *Server) addStuckQueues(ctx context.Context, j *stuckJSON, req *nodequery.Request) {
+func (s *stuckAPI) addStuckQueues(ctx context.Context, j *stuckJSON, req *nodequery.Request) {
 	moving := func(what string) map[queue.ID]bool {
 		ids := make(map[queue.ID]bool)
 		rate, _ := nodequery.LookupColumn("message_stats."+what+"_details.rate", &req.Ranges)
-		for _, v := range s.cfg.Observer.Rates(ctx, rate.Sampled) {
+		for _, v := range s.observer.Rates(ctx, rate.Sampled) {
 			ids[v.Queue] = true
 		}
 		return ids
 	}
 	find := func(moving map[queue.ID]bool, of func(uint64, *leader.Figures) float64) []stuckQueue {
-		values := slices.DeleteFunc(s.cfg.Observer.Values(ctx, false, of), func(v leader.Value) bool { return moving[v.Queue] })
+		values := slices.DeleteFunc(s.observer.Values(ctx, false, of), func(v leader.Value) bool { return moving[v.Queue] })
 		return s.stuckQueues(ctx, s.largest(values, req.VHosts, req.Limit))
 	}
 	when := func(so bool, messages uint64) float64 {
@@ -257,7 +274,7 @@ func (s *Server) addStuckQueues(ctx context.Context, j *stuckJSON, req *nodequer
 }
 
 // largest returns up to limit listed queues of some vhosts, in descending order of value. It sorts values.
-func (s *Server) largest(values []leader.Value, vhosts []string, limit int) (found []queueName) {
+func (s *stuckAPI) largest(values []leader.Value, vhosts []string, limit int) (found []queueName) {
 	slices.SortFunc(values, func(a, b leader.Value) int {
 		return cmp.Or(cmp.Compare(b.Value, a.Value), cmp.Compare(a.Queue, b.Queue))
 	})
@@ -265,7 +282,7 @@ func (s *Server) largest(values []leader.Value, vhosts []string, limit int) (fou
 	for _, vhost := range vhosts {
 		visible[vhost] = true
 	}
-	s.cfg.Definitions.View(func(t *topology.Topology) {
+	s.defs.View(func(t *topology.Topology) {
 		for i := 0; i < len(values) && len(found) < limit; i++ {
 			if q := t.QueueByID(values[i].Queue); q != nil && visible[q.VHost] && !q.Hidden() && !topology.IsReplyQueue(q.Name) {
 				found = append(found, nameOfQueue(q))
@@ -275,19 +292,29 @@ func (s *Server) largest(values []leader.Value, vhosts []string, limit int) (fou
 	return found
 }
 
-func (s *Server) stuckQueues(ctx context.Context, found []queueName) (list []stuckQueue) {
+func (s *stuckAPI) stuckQueues(ctx context.Context, found []queueName) (list []stuckQueue) {
 	ids := make([]queue.ID, len(found))
 	for i := range found {
 		ids[i] = found[i].id
 	}
 	figures := make(map[queue.ID]observe.Queue)
-	for _, q := range s.cfg.Observer.Queues(ctx, ids, &stats.Ranges{}) {
+	for _, q := range s.observer.Queues(ctx, ids, &stats.Ranges{}) {
 		figures[q.Queue] = q
 	}
 	for _, f := range found {
 		if q, led := figures[f.id]; led {
-			list = append(list, stuckQueue{f.name, f.vhost, q.Ready, q.Unacked, q.Consumers, milliseconds(q.OldestReady), milliseconds(q.OldestUnacked)})
+			list = append(list, stuckQueue{f.name, f.vhost, q.Ready, q.Unacked, q.Consumers, api.Milliseconds(q.OldestReady), api.Milliseconds(q.OldestUnacked)})
 		}
 	}
 	return list
+}
+
+func (s *stuckAPI) pausedQueues() map[queue.ID]bool {
+	paused := make(map[queue.ID]bool)
+	s.defs.View(func(t *topology.Topology) {
+		for _, q := range t.PausedQueues() {
+			paused[q.ID] = true
+		}
+	})
+	return paused
 }

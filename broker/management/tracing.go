@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
@@ -19,37 +20,35 @@ type Firehose interface {
 var errNoFirehose = errors.New("this server has no firehose")
 
 // switchTracing returns the handler that turns tracing on or off, on the node in the query or else on all nodes.
-func (s *Server) switchTracing(on bool) handler {
-	return func(w http.ResponseWriter, r *http.Request, p params) {
+func (s *vhostAPI) switchTracing(on bool) api.Handler {
+	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
 		node := r.URL.Query().Get("node")
-		if !s.hasVHost(p["vhost"]) || (node != "" && !slices.Contains(s.cfg.Nodes.Names(), node)) {
-			missing(w)
-			return
+		if !s.defs.HasVHost(p["vhost"]) || (node != "" && !slices.Contains(s.nodes.Names(), node)) {
+			return api.ErrMissing
 		}
 		if err := s.setTracing(w, r, p["vhost"], node, on); err != nil {
-			unavailable(w, err)
-			return
+			return api.Unavailable(err)
 		}
-		done(w, false)
+		return api.Done(w, false)
 	}
 }
 
 // setTracing fails if the named node does not respond. For all nodes (""), it adds a warning to the response instead.
-func (s *Server) setTracing(w http.ResponseWriter, r *http.Request, vhost, node string, on bool) error {
-	if s.cfg.Firehose == nil {
+func (s *vhostAPI) setTracing(w http.ResponseWriter, r *http.Request, vhost, node string, on bool) error {
+	if s.firehose == nil {
 		return errNoFirehose
 	}
-	what, silent := "vhost.tracing.off", s.cfg.Nodes.Names()
+	what, silent := "vhost.tracing.off", s.nodes.Names()
 	if on {
 		what = "vhost.tracing.on"
 	}
 	if node != "" {
 		silent = []string{node}
 	}
-	s.audit(r, what, "vhost", vhost, "nodes", strings.Join(silent, ",")) // first, because it may take effect without a response
+	s.audit.Record(r, what, "vhost", vhost, "nodes", strings.Join(silent, ",")) // first, because it may take effect without a response
 	request := nodequery.Request{Kind: nodequery.Tracing, Name: node, VHosts: []string{vhost}, Value: strconv.FormatBool(on)}
 	responded := make(map[string]bool)
-	for _, response := range s.nodeClient().Query(r.Context(), request) {
+	for _, response := range s.peers.Query(r.Context(), request) {
 		responded[response.Node] = true
 	}
 	silent = slices.DeleteFunc(slices.Clone(silent), func(name string) bool { return responded[name] })
@@ -60,19 +59,19 @@ func (s *Server) setTracing(w http.ResponseWriter, r *http.Request, vhost, node 
 	if node != "" {
 		return errors.New(problem)
 	}
-	addWarning(w, problem)
+	api.AddWarning(w, problem)
 	return nil
 }
 
 // applyTracing serves a request of the kind nodequery.Tracing, and reports whether it is for this node.
-func (s *Server) applyTracing(req *nodequery.Request) bool {
-	if s.cfg.Firehose == nil || len(req.VHosts) != 1 || (req.Name != "" && req.Name != s.cfg.Nodes.Self()) {
+func (s *vhostAPI) applyTracing(req *nodequery.Request) bool {
+	if s.firehose == nil || len(req.VHosts) != 1 || (req.Name != "" && req.Name != s.nodes.Self()) {
 		return false
 	}
-	s.cfg.Firehose.SetTracing(req.VHosts[0], req.Value == "true")
+	s.firehose.SetTracing(req.VHosts[0], req.Value == "true")
 	return true
 }
 
-func (s *Server) traces(vhost string) bool {
-	return s.cfg.Firehose != nil && s.cfg.Firehose.Tracing(vhost)
+func (s *vhostAPI) traces(vhost string) bool {
+	return s.firehose != nil && s.firehose.Tracing(vhost)
 }

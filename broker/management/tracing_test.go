@@ -33,8 +33,8 @@ func TestTracingIsSetOnAllNodesOrOne(t *testing.T) {
 		{"PUT" + path, 204, true},
 		{"DELETE" + path, 204, false},
 	} {
-		if code, body := w.do(step.request); code != step.code || w.server.traces("/") != step.traced {
-			t.Errorf("%s: %d %s, traced: %v", step.request, code, body, w.server.traces("/"))
+		if code, body := w.do(step.request); code != step.code || w.server.vhosts.traces("/") != step.traced {
+			t.Errorf("%s: %d %s, traced: %v", step.request, code, body, w.server.vhosts.traces("/"))
 		}
 	}
 	if got := w.warnings("PUT" + path + " {}"); !strings.Contains(got, "n2") {

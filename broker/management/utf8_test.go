@@ -12,17 +12,17 @@ import (
 func TestEveryRouteRefusesNamesThatAreNotUTF8(t *testing.T) {
 	w := newWorld(t)
 	variable := regexp.MustCompile(`\{\w+\}`)
-	for _, r := range w.server.served {
+	for _, r := range w.server.gate.Endpoints() {
 		valid := func(pattern string) string {
 			return variable.ReplaceAllString(strings.Replace(pattern, "{vhost}", "%2F", 1), "x")
 		}
-		paths := []string{valid(r.pattern) + "?name=%FF", valid(r.pattern) + "?%C3=1"}
-		for _, name := range variable.FindAllString(r.pattern, -1) {
-			paths = append(paths, valid(strings.Replace(r.pattern, name, "a%FF", 1)), valid(strings.Replace(r.pattern, name, "%ED%A0%80", 1)))
+		paths := []string{valid(r.Pattern) + "?name=%FF", valid(r.Pattern) + "?%C3=1"}
+		for _, name := range variable.FindAllString(r.Pattern, -1) {
+			paths = append(paths, valid(strings.Replace(r.Pattern, name, "a%FF", 1)), valid(strings.Replace(r.Pattern, name, "%ED%A0%80", 1)))
 		}
 		for _, path := range paths {
-			if code, body := w.do(r.method + " " + path + " {}"); code != 400 || !strings.Contains(body, "UTF-8") {
-				t.Errorf("%s %s: %d %.80s", r.method, path, code, body)
+			if code, body := w.do(r.Method + " " + path + " {}"); code != 400 || !strings.Contains(body, "UTF-8") {
+				t.Errorf("%s %s: %d %.80s", r.Method, path, code, body)
 			}
 		}
 	}

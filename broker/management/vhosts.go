@@ -9,11 +9,57 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/management/audit"
+	"github.com/warrenmq/warren/broker/management/internal/accounts"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/management/spec"
 	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 )
+
+// vhostAPI serves virtual hosts and their tracing.
+type vhostAPI struct {
+	defs     api.Catalog
+	audit    *auditlog.Log
+	peers    nodequery.Client
+	access   accounts.Store
+	nodes    api.NodeSet
+	firehose Firehose
+	clients  *clientAPI
+}
+
+func (s *vhostAPI) routes() []api.Route {
+	return []api.Route{
+		{
+			Match: "PUT /api/warren/vhosts/{vhost}/tracing", Tag: api.Administrator, VHost: api.VHostAccess,
+			Handler: s.switchTracing(true), Query: "node",
+		},
+		{
+			Match: "DELETE /api/warren/vhosts/{vhost}/tracing", Tag: api.Administrator, VHost: api.VHostAccess,
+			Handler: s.switchTracing(false), Query: "node",
+		},
+		{Match: "GET /api/vhosts", Tag: api.Management, Handler: s.listVHosts, Query: api.Listing + "disable_stats " + api.Sampling, Response: []vhostJSON{}},
+		{
+			Match: "GET /api/vhosts/{vhost}", Tag: api.Administrator, VHost: api.VHostAccess,
+			Handler: s.getVHost, Query: "columns " + api.Sampling, Response: vhostJSON{},
+		},
+		{
+			Match: "PUT /api/vhosts/{vhost}", Tag: api.Administrator, VHost: api.VHostAccess,
+			Handler: s.putVHost,
+			Body:    "description:string tags:array|string default_queue_type:string protected_from_deletion:boolean tracing:boolean",
+		},
+		{Match: "DELETE /api/vhosts/{vhost}", Tag: api.Administrator, VHost: api.VHostAccess, Handler: s.deleteVHost},
+		{
+			Match: "GET /api/vhosts/{vhost}/deletion/protection", Tag: api.Administrator, VHost: api.VHostAccess,
+			Handler: s.vhostProtection, Response: protectionJSON{},
+		},
+		{Match: "POST /api/vhosts/{vhost}/deletion/protection", Tag: api.Administrator, VHost: api.VHostAccess, Handler: s.protectVHost(true)},
+		{Match: "DELETE /api/vhosts/{vhost}/deletion/protection", Tag: api.Administrator, VHost: api.VHostAccess, Handler: s.protectVHost(false)},
+		{Match: "POST /api/vhosts/{vhost}/start/{node}", Tag: api.Administrator, VHost: api.VHostAccess, Handler: s.startVHost},
+	}
+}
 
 // vhostJSON is a vhost in listings.
 type vhostJSON struct {
@@ -39,8 +85,8 @@ type vhostActivity struct {
 }
 
 // addActivity says of vhosts what goes on there, all over the cluster.
-func (s *Server) addActivity(ctx context.Context, list []vhostJSON, asked stats.Ranges) {
-	all := s.totals(ctx, asked)
+func (s *vhostAPI) addActivity(ctx context.Context, list []vhostJSON, asked stats.Ranges) {
+	all := clusterTotals(ctx, s.peers, asked)
 	for i := range list {
 		v := all.of([]string{list[i].Name})
 		data := statsOf(stats.VHostSchema, &v.Activity, &asked, stats.Data)
@@ -67,7 +113,7 @@ type vhostMetadata struct {
 	DefaultQueueType string   `json:"default_queue_type"`
 }
 
-func (s *Server) showVHost(v *topology.VHost) vhostJSON {
+func (s *vhostAPI) showVHost(v *topology.VHost) vhostJSON {
 	m := vhostMetadata{v.Description, append([]string{}, v.Tags...), v.DefaultQueueType}
 	if m.DefaultQueueType == "" {
 		m.DefaultQueueType = "classic"
@@ -76,19 +122,19 @@ func (s *Server) showVHost(v *topology.VHost) vhostJSON {
 		Name: v.Name, Description: m.Description, Tags: m.Tags, DefaultQueueType: m.DefaultQueueType,
 		Metadata: m, Protected: v.Protected, Tracing: s.traces(v.Name), ClusterState: make(map[string]string),
 	}
-	for _, name := range s.cfg.Nodes.Names() {
+	for _, name := range s.nodes.Names() {
 		j.ClusterState[name] = "running" // a vhost is no process that could be down
 	}
 	return j
 }
 
-func (s *Server) listVHosts(w http.ResponseWriter, r *http.Request, _ params) {
-	asked, ok := ranges(w, r)
-	if !ok {
-		return
+func (s *vhostAPI) listVHosts(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+	asked, err := ranges(r)
+	if err != nil {
+		return err
 	}
 	list := []vhostJSON{}
-	for _, name := range s.vhosts(callerOf(r.Context()).learnsOf) {
+	for _, name := range s.defs.VHosts(api.CallerOf(r.Context()).CanSeeVHost) {
 		if v, ok := s.findVHost(name); ok { // it was there a moment ago
 			list = append(list, s.showVHost(&v))
 		}
@@ -96,12 +142,12 @@ func (s *Server) listVHosts(w http.ResponseWriter, r *http.Request, _ params) {
 	if r.URL.Query().Get("disable_stats") != "true" {
 		s.addActivity(r.Context(), list, asked)
 	}
-	replyList(w, r, list)
+	return api.ReplyList(w, r, list)
 }
 
 // findVHost is a vhost as it is defined.
-func (s *Server) findVHost(name string) (v topology.VHost, ok bool) {
-	s.cfg.Definitions.View(func(t *topology.Topology) {
+func (s *vhostAPI) findVHost(name string) (v topology.VHost, ok bool) {
+	s.defs.View(func(t *topology.Topology) {
 		if found := t.VHost(name); found != nil {
 			v, ok = *found, true
 		}
@@ -109,78 +155,73 @@ func (s *Server) findVHost(name string) (v topology.VHost, ok bool) {
 	return v, ok
 }
 
-func (s *Server) getVHost(w http.ResponseWriter, r *http.Request, p params) {
-	asked, ok := ranges(w, r)
-	if !ok {
-		return
+func (s *vhostAPI) getVHost(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	asked, err := ranges(r)
+	if err != nil {
+		return err
 	}
 	v, ok := s.findVHost(p["vhost"])
 	if !ok {
-		missing(w)
-		return
+		return api.ErrMissing
 	}
 	list := []vhostJSON{s.showVHost(&v)}
 	s.addActivity(r.Context(), list, asked)
-	replyOne(w, r, list[0])
+	return api.ReplyOne(w, r, list[0])
 }
 
-func (s *Server) putVHost(w http.ResponseWriter, r *http.Request, p params) {
-	f, ok := body(w, r)
-	if !ok {
-		return
+func (s *vhostAPI) putVHost(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	f, err := api.Body(r)
+	if err != nil {
+		return err
 	}
 	old, known := s.findVHost(p["vhost"])
 	v, reason := spec.VHost(p["vhost"], f, old)
 	if reason != "" {
-		badRequest(w, reason)
-		return
+		return api.BadRequest(reason)
 	}
 	var command topology.Command = topology.DeclareVHost{VHost: v}
 	if known {
 		command = topology.UpdateVHost{VHost: v}
 	}
-	result, ok := s.apply(w, r, command)
-	if ok || result.Created {
-		s.audit(r, audit.PutEvent("vhost", known), "vhost", v.Name)
+	result, err := s.audit.Apply(r, command)
+	if err == nil || result.Created {
+		s.audit.Record(r, audit.PutEvent("vhost", known), "vhost", v.Name)
 	}
-	if !ok {
-		return
+	if err != nil {
+		return err
 	}
 	if on, _ := f.Bool("tracing"); on || (known && f["tracing"] != nil) {
 		if err := s.setTracing(w, r, v.Name, "", on); err != nil { // the virtual host is stored, so the request has not failed
-			addWarning(w, err.Error())
+			api.AddWarning(w, err.Error())
 		}
 	}
-	if maker := callerOf(r.Context()); !known && !maker.operator { // who makes a vhost may use it
-		if _, stored := s.cfg.Access.User(maker.name()); stored {
-			all := auth.Permission{User: maker.name(), VHost: v.Name, Configure: ".*", Write: ".*", Read: ".*"}
-			if err := s.cfg.Access.SetPermission(r.Context(), all); err != nil {
-				failed(w, err)
-				return
+	if maker := api.CallerOf(r.Context()); !known && !maker.Operator { // who makes a vhost may use it
+		if _, stored := s.access.User(maker.Name()); stored {
+			all := auth.Permission{User: maker.Name(), VHost: v.Name, Configure: ".*", Write: ".*", Read: ".*"}
+			if err := s.access.SetPermission(r.Context(), all); err != nil {
+				return err
 			}
-			s.audit(r, "permission.created", audit.PermissionAttrs(&all)...)
+			s.audit.Record(r, "permission.created", audit.PermissionAttrs(&all)...)
 		}
 	}
-	done(w, !known)
+	return api.Done(w, !known)
 }
 
-func (s *Server) deleteVHost(w http.ResponseWriter, r *http.Request, p params) {
+func (s *vhostAPI) deleteVHost(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	v, ok := s.findVHost(p["vhost"])
 	switch {
 	case !ok:
-		missing(w)
-		return
+		return api.ErrMissing
 	case v.Protected:
-		reply(w, http.StatusPreconditionFailed, problem{"precondition_failed",
-			fmt.Sprintf("Refusing to delete virtual host '%s' because it is protected from deletion", v.Name)})
-		return
+		return api.NewError(http.StatusPreconditionFailed, "precondition_failed",
+			fmt.Sprintf("Refusing to delete virtual host '%s' because it is protected from deletion", v.Name))
 	}
-	if _, ok := s.apply(w, r, topology.DeleteVHost{Name: v.Name}); !ok {
-		return
+	if _, err := s.audit.Apply(r, topology.DeleteVHost{Name: v.Name}); err != nil {
+		return err
 	}
-	s.audit(r, "vhost.deleted", "vhost", v.Name)
-	s.closeWhere(r.Context(), func(c *Connection) bool { return c.VHost == v.Name }, fmt.Sprintf("vhost '%s' is deleted", v.Name))
-	done(w, false)
+	s.audit.Record(r, "vhost.deleted", "vhost", v.Name)
+	s.clients.closeWhere(r.Context(), func(c *Connection) bool { return c.VHost == v.Name }, fmt.Sprintf("vhost '%s' is deleted", v.Name))
+	return api.Done(w, false)
 }
 
 // protectionJSON is a vhost's protection from deletion. RabbitMQ lists GET for the path and fails at it.
@@ -188,39 +229,38 @@ type protectionJSON struct {
 	Protected bool `json:"protected_from_deletion"`
 }
 
-func (s *Server) vhostProtection(w http.ResponseWriter, r *http.Request, p params) {
-	if v, ok := s.findVHost(p["vhost"]); ok {
-		replyOne(w, r, protectionJSON{v.Protected})
-	} else {
-		missing(w)
+func (s *vhostAPI) vhostProtection(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	v, ok := s.findVHost(p["vhost"])
+	if !ok {
+		return api.ErrMissing
 	}
+	return api.ReplyOne(w, r, protectionJSON{v.Protected})
 }
 
 // protectVHost lets a vhost be deleted only after the protection is taken away again.
-func (s *Server) protectVHost(protected bool) handler {
-	return func(w http.ResponseWriter, r *http.Request, p params) {
+func (s *vhostAPI) protectVHost(protected bool) api.Handler {
+	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
 		v, ok := s.findVHost(p["vhost"])
 		if !ok {
-			missing(w)
-			return
+			return api.ErrMissing
 		}
 		v.Protected = protected
-		if _, ok := s.apply(w, r, topology.UpdateVHost{VHost: v}); !ok {
-			return
+		if _, err := s.audit.Apply(r, topology.UpdateVHost{VHost: v}); err != nil {
+			return err
 		}
-		s.audit(r, "vhost.changed", "vhost", v.Name, "protected", protected)
-		done(w, false)
+		s.audit.Record(r, "vhost.changed", "vhost", v.Name, "protected", protected)
+		return api.Done(w, false)
 	}
 }
 
 // startVHost agrees to what is so already: a vhost is no process that could be down.
-func (s *Server) startVHost(w http.ResponseWriter, _ *http.Request, p params) {
+func (s *vhostAPI) startVHost(w http.ResponseWriter, _ *http.Request, p api.Params) error {
 	switch {
-	case !s.hasVHost(p["vhost"]):
-		missing(w)
-	case !slices.Contains(s.cfg.Nodes.Names(), p["node"]):
-		badRequest(w, "Unknown node: "+p["node"])
+	case !s.defs.HasVHost(p["vhost"]):
+		return api.ErrMissing
+	case !slices.Contains(s.nodes.Names(), p["node"]):
+		return api.BadRequest("Unknown node: " + p["node"])
 	default:
-		done(w, false)
+		return api.Done(w, false)
 	}
 }

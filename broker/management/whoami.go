@@ -1,14 +1,41 @@
 package management
 
 import (
+	"context"
 	"encoding/base64"
+	"errors"
+	"net"
 	"net/http"
-	"slices"
 	"time"
 	"unicode/utf8"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/management/internal/api"
 )
+
+// loginAPI serves logins with a password or an identity provider.
+type loginAPI struct {
+	loginPassword  func(ctx context.Context, user, password string, peer net.Addr) (*auth.Identity, error)
+	methods        Login
+	tokensOnly     bool
+	sessionTimeout time.Duration
+	gate           *api.Gate
+}
+
+func (s *loginAPI) routes() []api.Route {
+	return []api.Route{
+		{Match: "POST /api/warren/authenticate", Tag: api.Administrator, Handler: s.tryLogin, Body: "username:string! password:string!"},
+		{Match: "GET /api/whoami", Tag: api.Management, Handler: s.whoami, Response: whoamiJSON{}},
+		{
+			Match: "POST /api/login", Tag: api.LoggingIn,
+			Handler: s.login,
+			Body:    "username:string password:string resource:string page_url:string code:string code_verifier:string",
+			Form:    "application/x-www-form-urlencoded", Response: loginJSON{},
+		},
+		{Match: "DELETE /api/login", Tag: api.Management, Handler: s.logout},
+		{Match: "GET /api/auth", Tag: api.Management, Handler: s.authSettings, Response: authJSON{}},
+	}
+}
 
 // whoamiJSON is the caller as it is told of itself.
 type whoamiJSON struct {
@@ -18,17 +45,17 @@ type whoamiJSON struct {
 	SessionTimeout int `json:"login_session_timeout,omitempty"` // min
 }
 
-func (c *Caller) json() whoamiJSON {
-	if c.operator {
-		return whoamiJSON{Name: c.name(), Tags: []string{tagAdministrator}}
+func showCaller(c *api.Caller) whoamiJSON {
+	if c.Operator {
+		return whoamiJSON{Name: c.Name(), Tags: []string{api.TagAdministrator}}
 	}
-	return whoamiJSON{Name: c.name(), Tags: append([]string{}, c.tags...)}
+	return whoamiJSON{Name: c.Name(), Tags: append([]string{}, c.Tags...)}
 }
 
-func (s *Server) whoami(w http.ResponseWriter, r *http.Request, _ params) {
-	who := callerOf(r.Context()).json()
-	who.SessionTimeout = int(s.cfg.SessionTimeout / time.Minute)
-	reply(w, http.StatusOK, who)
+func (s *loginAPI) whoami(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+	who := showCaller(api.CallerOf(r.Context()))
+	who.SessionTimeout = int(s.sessionTimeout / time.Minute)
+	return api.Reply(w, who)
 }
 
 // maxFormBytes bounds the form of a login.
@@ -48,88 +75,57 @@ type tokenJSON struct {
 }
 
 // login checks the credentials in a form: a name and a password, or an identity provider's code.
-func (s *Server) login(w http.ResponseWriter, r *http.Request, _ params) {
+func (s *loginAPI) login(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 	if err := r.ParseForm(); err != nil {
-		badRequest(w, "the request body must be a URL-encoded form of at most 64 KiB")
-		return
+		return api.BadRequest("the request body must be a URL-encoded form of at most 64 KiB")
 	}
 	f := r.PostForm
 	if !utf8.ValidString(f.Get("username")) {
-		badRequest(w, "the user name is not valid UTF-8")
-		return
+		return api.BadRequest("the user name is not valid UTF-8")
 	}
-	if s.cfg.Restrictions.Passwords && !f.Has("code") {
-		s.refuse(w, &Caller{From: r.RemoteAddr}, basicAuthDisabled)
-		return
+	if s.tokensOnly && !f.Has("code") {
+		return api.Refuse(&api.Caller{From: r.RemoteAddr}, api.BasicAuthDisabled)
 	}
 	given := tokenJSON{Scheme: "basic", Value: base64.StdEncoding.EncodeToString([]byte(f.Get("username") + ":" + f.Get("password")))}
 	if f.Has("code") {
-		var ok bool
-		if given, ok = s.exchangeCode(w, r); !ok {
-			return
+		var err error
+		if given, err = s.exchangeCode(w, r); err != nil {
+			return err
 		}
 	}
 	r = r.Clone(r.Context())
 	r.Header.Set("Authorization", given.Scheme+" "+given.Value)
-	c := s.authenticate(w, r)
-	s.countAttempt(r, c != nil)
-	if c == nil {
-		return
+	c, err := s.gate.Authenticate(w, r)
+	s.gate.CountAttempt(r, err == nil)
+	if err != nil {
+		return err
 	}
 	w.Header().Set("Cache-Control", "no-store")
-	reply(w, http.StatusOK, loginJSON{given, c.json()})
+	return api.Reply(w, loginJSON{given, showCaller(c)})
 }
 
 // logout has nothing to do: a browser forgets by itself.
-func (s *Server) logout(w http.ResponseWriter, _ *http.Request, _ params) { done(w, false) }
-
-func (s *Server) version(w http.ResponseWriter, _ *http.Request, _ params) {
-	reply(w, http.StatusOK, s.cfg.RabbitMQVersion)
+func (s *loginAPI) logout(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
+	return api.Done(w, false)
 }
 
-// hashPassword is for definitions that are written by hand.
-func (s *Server) hashPassword(w http.ResponseWriter, _ *http.Request, p params) {
-	hash := auth.NewPasswordHash(s.cfg.Passwords.Hashing, p["password"])
-	reply(w, http.StatusOK, map[string]string{"ok": base64.StdEncoding.EncodeToString(hash)})
-}
-
-// nothing answers with an empty list: of plugins' things that there are none of here.
-func nothing(w http.ResponseWriter, r *http.Request, _ params) { replyList(w, r, []any{}) }
-
-func (s *Server) usersWithoutPermissions(w http.ResponseWriter, r *http.Request, _ params) {
-	list := []userJSON{}
-	permissions := s.cfg.Access.Permissions()
-	for _, u := range s.cfg.Access.Users() {
-		if !slices.ContainsFunc(permissions, func(p auth.Permission) bool { return p.User == u.Name }) {
-			list = append(list, s.user(u))
+// tryLogin says whether a client of the node's machine would be let in with a password.
+func (s *loginAPI) tryLogin(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+	f, err := api.Body(r, "username", "password")
+	if err != nil {
+		return err
+	}
+	texts, err := f.Strings("username", "password")
+	if err != nil {
+		return api.BadRequest(err.Error())
+	}
+	if _, err := s.loginPassword(r.Context(), texts[0], texts[1], &net.UnixAddr{Net: "unix"}); err != nil {
+		reason := err.Error()
+		if refused, ok := errors.AsType[*auth.Error](err); ok && refused.Reason != "" {
+			reason = refused.Reason
 		}
+		return api.NewError(http.StatusForbidden, "forbidden", reason)
 	}
-	replyList(w, r, list)
-}
-
-// deleteUsers deletes those that are there, and may be deleted.
-func (s *Server) deleteUsers(w http.ResponseWriter, r *http.Request, _ params) {
-	f, ok := body(w, r, "users")
-	if !ok {
-		return
-	}
-	list, ok := f["users"].([]any)
-	if !ok {
-		badRequest(w, "users should be a list")
-		return
-	}
-	var names []string
-	for _, one := range list {
-		name, _ := one.(string)
-		if _, known := s.cfg.Access.User(name); known && !s.guarded(r, name) && !slices.Contains(names, name) {
-			names = append(names, name)
-		}
-	}
-	for _, name := range names {
-		if !s.removeUser(w, r, name) {
-			return
-		}
-	}
-	done(w, false)
+	return api.Done(w, false)
 }

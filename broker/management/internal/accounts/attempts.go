@@ -1,0 +1,99 @@
+package accounts
+
+import (
+	"encoding/json"
+	"log/slog"
+	"net/http"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/management/nodequery"
+)
+
+// Attempts serves the counters of login attempts.
+type Attempts struct {
+	Audit    *auditlog.Log
+	Peers    nodequery.Client
+	Nodes    api.NodeSet
+	Counters *auth.Attempts
+	Logger   *slog.Logger
+}
+
+// Routes returns the route table.
+func (s *Attempts) Routes() []api.Route {
+	return []api.Route{
+		{Match: "GET /api/auth/attempts/{node}", Tag: api.Monitoring, Handler: s.listAttempts(nodequery.Attempts), Response: []attemptsJSON{}},
+		{
+			Match: "GET /api/auth/attempts/{node}/source", Tag: api.Monitoring,
+			Handler: s.listAttempts(nodequery.AttemptSources), Response: []attemptsJSON{},
+		},
+		{Match: "DELETE /api/auth/attempts/{node} /api/auth/attempts/{node}/source", Tag: api.Administrator, Handler: s.resetAttempts},
+	}
+}
+
+// attemptsJSON is how often clients tried to log in on a node.
+type attemptsJSON struct {
+	RemoteAddress *string `json:"remote_address,omitempty"` // with Username: where sources are told apart
+	Username      *string `json:"username,omitempty"`
+	Protocol      string  `json:"protocol"`
+	Attempts      uint64  `json:"auth_attempts"`
+	Failed        uint64  `json:"auth_attempts_failed"`
+	Succeeded     uint64  `json:"auth_attempts_succeeded"`
+}
+
+func describeAttempts(counted []auth.SourceTally, sources bool) (list []attemptsJSON) {
+	for _, c := range counted {
+		j := attemptsJSON{Protocol: c.Protocol, Attempts: c.Succeeded + c.Failed, Failed: c.Failed, Succeeded: c.Succeeded}
+		if sources {
+			j.RemoteAddress, j.Username = &c.Address, &c.User
+		}
+		list = append(list, j)
+	}
+	return list
+}
+
+// Local are this node's, or let it count anew.
+func (s *Attempts) Local(kind nodequery.Kind) [][]byte {
+	switch kind {
+	case nodequery.Attempts:
+		return api.Objects(s.Logger, describeAttempts(s.Counters.Protocols(), false))
+	case nodequery.AttemptSources:
+		return api.Objects(s.Logger, describeAttempts(s.Counters.BySource(), true))
+	case nodequery.ResetAttempts:
+		s.Counters.Reset()
+	}
+	return nil
+}
+
+// listAttempts is /api/auth/attempts/{node}, or what is below it about sources.
+func (s *Attempts) listAttempts(kind nodequery.Kind) api.Handler {
+	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
+		if !slices.Contains(s.Nodes.Names(), p["node"]) {
+			return api.ErrMissing
+		}
+		for _, a := range s.Peers.Query(r.Context(), nodequery.Request{Kind: kind, Name: p["node"]}) {
+			if a.Node != p["node"] {
+				continue
+			}
+			list := make([]json.RawMessage, len(a.JSON))
+			for i, raw := range a.JSON {
+				list[i] = raw
+			}
+			return api.Reply(w, list)
+		}
+		return api.Reply(w, "not_available") // the node does not answer
+	}
+}
+
+// resetAttempts lets a node count anew, sources as well.
+func (s *Attempts) resetAttempts(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	for _, a := range s.Peers.Query(r.Context(), nodequery.Request{Kind: nodequery.ResetAttempts, Name: p["node"]}) {
+		if a.Node == p["node"] {
+			s.Audit.Record(r, "attempts.reset", "node", p["node"])
+			return api.Done(w, false)
+		}
+	}
+	return api.ErrMissing
+}

@@ -1,0 +1,181 @@
+package accounts
+
+import (
+	"context"
+	"maps"
+	"net/http"
+
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/quota"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Limits serves the limits of users and virtual hosts.
+type Limits struct {
+	Defs   api.Catalog
+	Audit  *auditlog.Log
+	Access Store
+	Quotas *quota.Limiter
+}
+
+// Routes returns the route table.
+func (s *Limits) Routes() []api.Route {
+	return []api.Route{
+		{
+			Match: "GET /api/vhost-limits /api/vhost-limits/{vhost}", Tag: api.Management, VHost: api.VHostOrMonitor, MustExist: true,
+			Handler: api.ListOf(s.vhostLimits), Query: api.Listing, Response: []vhostLimitsJSON{},
+		},
+		{
+			Match: "PUT /api/vhost-limits/{vhost}/{name}", Tag: api.Administrator, VHost: api.VHostAccess,
+			Handler: s.putVHostLimit, Body: "value:integer!",
+		},
+		{Match: "DELETE /api/vhost-limits/{vhost}/{name}", Tag: api.Administrator, VHost: api.VHostAccess, Handler: s.deleteVHostLimit},
+		{Match: "GET /api/user-limits", Tag: api.Administrator, Handler: api.ListOf(s.userLimits), Query: api.Listing, Response: []userLimitsJSON{}},
+		{
+			Match: "GET /api/user-limits/{user}", Tag: api.Owner, MustExist: true,
+			Handler: api.ListOf(s.userLimits), Query: api.Listing, Response: []userLimitsJSON{},
+		},
+		{Match: "PUT /api/user-limits/{user}/{name}", Tag: api.Administrator, Handler: s.putUserLimit, Body: "value:integer!"},
+		{Match: "DELETE /api/user-limits/{user}/{name}", Tag: api.Administrator, Handler: s.deleteUserLimit},
+	}
+}
+
+type vhostLimitsJSON struct {
+	VHost string           `json:"vhost"`
+	Value map[string]int64 `json:"value"`
+	Usage map[string]int64 `json:"usage,omitempty"` // of the quotas among the limits
+}
+
+type userLimitsJSON struct {
+	User  string           `json:"user"`
+	Value map[string]int64 `json:"value"`
+	Usage map[string]int64 `json:"usage,omitempty"` // of the quotas among the limits
+}
+
+func (s *Limits) vhostLimits(ctx context.Context, p api.Params) []vhostLimitsJSON {
+	list := []vhostLimitsJSON{}
+	vhosts := s.Defs.VHosts(api.CallerOf(ctx).CanSeeVHost)
+	if vhost, one := p["vhost"]; one {
+		vhosts = []string{vhost}
+	}
+	s.Defs.View(func(t *topology.Topology) {
+		for _, vhost := range vhosts {
+			if limits := t.Limits(vhost); len(limits) > 0 {
+				list = append(list, vhostLimitsJSON{vhost, limits, s.quotaUsage(quota.Tenant{Name: vhost})})
+			}
+		}
+	})
+	return list
+}
+
+func (s *Limits) userLimits(_ context.Context, p api.Params) []userLimitsJSON {
+	list := []userLimitsJSON{}
+	for _, u := range s.Access.Users() {
+		if name, one := p["user"]; one && name != u.Name {
+			continue
+		}
+		if limits := s.Access.UserLimits(u.Name); len(limits) > 0 {
+			list = append(list, userLimitsJSON{u.Name, limits, s.quotaUsage(quota.Tenant{User: true, Name: u.Name})})
+		}
+	}
+	return list
+}
+
+func (s *Limits) quotaUsage(t quota.Tenant) map[string]int64 {
+	used := make(map[string]int64)
+	if quotas := s.Quotas; quotas != nil {
+		for _, u := range quotas.Usage(t) {
+			used[u.Quota] = u.Used
+		}
+	}
+	return used
+}
+
+// readLimit reads a limit's value; where it is none it answers the request.
+func readLimit(r *http.Request, name string, parse func(spec.Object) (map[string]int64, string)) (n int64, err error) {
+	f, err := api.Body(r, "value")
+	if err != nil {
+		return 0, err
+	}
+	limits, reason := parse(spec.Object{name: f["value"]})
+	if reason != "" {
+		return 0, api.BadRequest(reason)
+	}
+	return limits[name], nil
+}
+
+// withLimit is a copy of limits with one more, or with one less.
+func withLimit(limits map[string]int64, name string, value *int64) map[string]int64 {
+	limits = maps.Clone(limits)
+	if limits == nil {
+		limits = make(map[string]int64)
+	}
+	delete(limits, name)
+	if value != nil {
+		limits[name] = *value
+	}
+	return limits
+}
+
+func (s *Limits) changeVHostLimit(w http.ResponseWriter, r *http.Request, p api.Params, value *int64) error {
+	var limits map[string]int64
+	s.Defs.View(func(t *topology.Topology) { limits = t.Limits(p["vhost"]) })
+	limits = withLimit(limits, p["name"], value)
+	_, err := s.Defs.Apply(r.Context(), topology.SetVHostLimits{VHost: p["vhost"], Limits: limits})
+	return s.Audit.Finish(w, r, err, false, limitsEvent("vhost", value), "vhost", p["vhost"], "limits", limits)
+}
+
+func (s *Limits) putVHostLimit(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if !s.Defs.HasVHost(p["vhost"]) {
+		return api.NotFound("vhost_not_found")
+	}
+	n, err := readLimit(r, p["name"], spec.VHostLimits)
+	if err != nil {
+		return err
+	}
+	return s.changeVHostLimit(w, r, p, &n)
+}
+
+func (s *Limits) deleteVHostLimit(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if !s.Defs.HasVHost(p["vhost"]) {
+		return api.NotFound("vhost_not_found")
+	}
+	return s.changeVHostLimit(w, r, p, nil)
+}
+
+func (s *Limits) changeUserLimit(w http.ResponseWriter, r *http.Request, p api.Params, value *int64) error {
+	limits := withLimit(s.Access.UserLimits(p["user"]), p["name"], value)
+	if value == nil && p["name"] == "all" {
+		limits = map[string]int64{}
+	}
+	err := s.Access.SetUserLimits(r.Context(), p["user"], limits)
+	return s.Audit.Finish(w, r, err, false, limitsEvent("user", value), "user", p["user"], "limits", limits)
+}
+
+func (s *Limits) putUserLimit(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if !s.Defs.Exists(p, s.Access.User) {
+		return api.NotFound("user_not_found")
+	}
+	n, err := readLimit(r, p["name"], spec.UserLimits)
+	if err != nil {
+		return err
+	}
+	return s.changeUserLimit(w, r, p, &n)
+}
+
+func (s *Limits) deleteUserLimit(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if !s.Defs.Exists(p, s.Access.User) {
+		return api.NotFound("user_not_found")
+	}
+	return s.changeUserLimit(w, r, p, nil)
+}
+
+// limitsEvent is what a change of one limit did; value is nil where it is lifted.
+func limitsEvent(of string, value *int64) string {
+	if value == nil {
+		return of + ".limits.cleared"
+	}
+	return of + ".limits.set"
+}

@@ -1,0 +1,118 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Error is an error with its HTTP response.
+type Error struct {
+	Status int
+	Body   any // encoded as JSON; nil for an empty body
+
+	denied []any // if set, the Gate logs a denial with these attributes
+}
+
+func (e *Error) Error() string { return fmt.Sprintf("HTTP %d: %v", e.Status, e.Body) }
+
+// Problem is the body of every refusal.
+type Problem struct {
+	Error  string `json:"error"`
+	Reason string `json:"reason"`
+}
+
+// DetailedProblem is a refusal with what RabbitMQ tells on its command line alone.
+type DetailedProblem struct {
+	Problem
+	Detail string `json:"detail,omitempty"`
+}
+
+type MemberProblem struct {
+	Error  string    `json:"error"`
+	Reason [2]string `json:"reason"`
+}
+
+// BadField refuses a member of a request's body, with its name or its value.
+func BadField(what, which string) error {
+	return &Error{Status: http.StatusBadRequest, Body: MemberProblem{"bad_request", [2]string{what, which}}}
+}
+
+// NewError returns an error with a Problem as its body.
+func NewError(status int, kind, reason string) *Error {
+	return &Error{Status: status, Body: Problem{kind, reason}}
+}
+
+// ErrMissing is the 404 for an object that does not exist.
+var ErrMissing error = NewError(http.StatusNotFound, "Object Not Found", "Not Found")
+
+// NotFound returns the 404 for a change that depends on a missing object.
+func NotFound(reason string) *Error { return NewError(http.StatusNotFound, "not_found", reason) }
+
+// BadRequest returns a 400.
+func BadRequest(reason string) *Error {
+	return NewError(http.StatusBadRequest, "bad_request", reason)
+}
+
+// Unavailable returns a 503.
+func Unavailable(err error) *Error {
+	return NewError(http.StatusServiceUnavailable, "service_unavailable", err.Error())
+}
+
+// NotAuthorized returns a 401 that is not logged.
+func NotAuthorized(reason string) *Error {
+	return NewError(http.StatusUnauthorized, "not_authorised", reason)
+}
+
+// Refuse returns a 401 that is logged, unless the caller is an event stream.
+func Refuse(c *Caller, reason string) error {
+	e := NotAuthorized(reason)
+	if !c.Watching {
+		e.denied = []any{"user", c.Name(), "from", c.From, "reason", reason}
+	}
+	return e
+}
+
+// AccessRefused returns the 401 for a failed permission check. Only the log shows the cause.
+func AccessRefused(c *Caller, cause error) error {
+	e := NotAuthorized("Access refused.")
+	e.denied = []any{"user", c.Name(), "from", c.From, "error", cause}
+	return e
+}
+
+// WriteError responds with an error.
+func WriteError(w http.ResponseWriter, err error) {
+	if e := responseTo(err); e.Body != nil {
+		writeJSON(w, e.Status, e.Body)
+	} else {
+		w.WriteHeader(e.Status)
+	}
+}
+
+// responseTo maps an error of a handler or of the broker to its response.
+func responseTo(err error) *Error {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e
+	}
+	if refusal, ok := errors.AsType[*topology.Error](err); ok {
+		switch {
+		case errors.Is(err, topology.ErrNotFound):
+			return NotFound(refusal.Text)
+		case errors.Is(err, topology.ErrAccessRefused), errors.Is(err, topology.ErrNotAllowed):
+			return NotAuthorized("Access refused.")
+		}
+		return BadRequest(refusal.Text)
+	}
+	if refusal, ok := errors.AsType[*auth.Error](err); ok {
+		return BadRequest(refusal.Text)
+	}
+	if errors.Is(err, leader.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
+		return Unavailable(err)
+	}
+	return NewError(http.StatusInternalServerError, "internal_server_error", err.Error())
+}

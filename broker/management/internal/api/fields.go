@@ -1,0 +1,170 @@
+package api
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"strings"
+	"sync"
+)
+
+// Members of objects are found by their names in JSON without making any: lists may be long, and what is
+// wanted of them small.
+
+// Field is where a struct has what encoding/json writes under a name.
+type Field struct {
+	Index     []int
+	omitEmpty bool
+	Optional  bool   // left out with the struct that has it, or when empty
+	Renamed   string // the current name, if the name of this member is deprecated
+}
+
+// Inline is the name of a statsMap whose members stand beside the struct's own.
+const Inline = "-"
+
+var knownFields sync.Map // map[string]jsonMember by reflect.Type
+
+// FieldsOf are those of a struct and of the structs that are embedded in it.
+func FieldsOf(t reflect.Type) map[string]Field {
+	if known, ok := knownFields.Load(t); ok {
+		return known.(map[string]Field)
+	}
+	members := make(map[string]Field)
+	for i := range t.NumField() {
+		f := t.Field(i)
+		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
+		switch {
+		case f.Anonymous && name == "":
+			inner, pointer := f.Type, f.Type.Kind() == reflect.Pointer
+			if pointer {
+				inner = inner.Elem()
+			}
+			for name, m := range FieldsOf(inner) {
+				if _, own := members[name]; !own {
+					m.Index, m.Optional = append([]int{i}, m.Index...), m.Optional || pointer
+					members[name] = m
+				}
+			}
+		case f.IsExported() && (name != Inline || f.Type.Kind() == reflect.Map):
+			m := Field{Index: f.Index, omitEmpty: options == "omitempty", Optional: options == "omitempty"}
+			if current := f.Tag.Get("renamed"); current != "" {
+				members[current] = m
+				m.Renamed = current
+			}
+			members[cmp.Or(name, f.Name)] = m
+		}
+	}
+	knownFields.Store(t, members)
+	return members
+}
+
+// FieldAt finds a.b.c in a value; nil where there is none.
+func FieldAt(v reflect.Value, path string) any {
+	v = indirect(v)
+	for name := range strings.SplitSeq(path, ".") {
+		switch v.Kind() {
+		case reflect.Map:
+			v = v.MapIndex(reflect.ValueOf(name).Convert(v.Type().Key()))
+		case reflect.Struct:
+			v = fieldNamed(v, name)
+		default:
+			return nil
+		}
+		v = indirect(v)
+	}
+	if !v.IsValid() || ((v.Kind() == reflect.Slice || v.Kind() == reflect.Map) && v.IsNil()) {
+		return nil
+	}
+	return v.Interface()
+}
+
+func fieldNamed(v reflect.Value, name string) reflect.Value {
+	members := FieldsOf(v.Type())
+	m, known := members[name]
+	if !known {
+		if m, known = members[Inline]; known {
+			return v.FieldByIndex(m.Index).MapIndex(reflect.ValueOf(name))
+		}
+		return reflect.Value{}
+	}
+	found, err := v.FieldByIndexErr(m.Index) // an error: what embeds it is nil
+	if err != nil || (m.omitEmpty && found.IsZero()) {
+		return reflect.Value{}
+	}
+	return found
+}
+
+// indirect is what pointers and interfaces lead to.
+func indirect(v reflect.Value) reflect.Value {
+	for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
+		v = v.Elem()
+	}
+	return v
+}
+
+// SortKey orders numbers before texts before all else.
+type SortKey struct {
+	text   bool
+	number float64
+	words  string
+}
+
+func KeyOf(v any) SortKey {
+	switch r := reflect.ValueOf(v); {
+	case r.CanInt():
+		return SortKey{number: float64(r.Int())}
+	case r.CanUint():
+		return SortKey{number: float64(r.Uint())}
+	case r.CanFloat():
+		return SortKey{number: r.Float()}
+	case r.Kind() == reflect.String:
+		return SortKey{text: true, words: r.String()}
+	case v == nil:
+		return SortKey{text: true} // before all texts
+	}
+	return SortKey{text: true, words: fmt.Sprint(v)}
+}
+
+func (a SortKey) Compare(b SortKey) int {
+	if a.text != b.text {
+		if b.text {
+			return -1
+		}
+		return 1
+	}
+	return cmp.Or(cmp.Compare(a.number, b.number), cmp.Compare(a.words, b.words))
+}
+
+// MarshalRenamed encodes a struct, and repeats each renamed field under its current name. The type
+// of v must not have a MarshalJSON method, and its renamed fields must not be optional.
+//
+// A renamed field keeps its released name in its json tag, so that it can still be decoded from the response of an
+// older node. Its current name goes in a renamed tag:
+//
+//	Heir string `json:"heir" renamed:"recovery_source"`
+//
+// FieldsOf reads both tags, so the columns and sort parameters and the OpenAPI document know both names.
+// docs/reference/deprecated-names.md lists them.
+func MarshalRenamed(v any) ([]byte, error) {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetEscapeHTML(false)
+	if err := e.Encode(v); err != nil {
+		return nil, err
+	}
+	b.Truncate(b.Len() - len("}\n"))
+	value := reflect.ValueOf(v)
+	for i := range value.NumField() {
+		name := value.Type().Field(i).Tag.Get("renamed")
+		if name == "" {
+			continue
+		}
+		b.WriteString(`,"` + name + `":`)
+		if err := e.Encode(value.Field(i).Interface()); err != nil {
+			return nil, err
+		}
+	}
+	return append(b.Bytes(), '}'), nil
+}

@@ -1,0 +1,150 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/auth"
+)
+
+// Gate routes requests. It authenticates the caller and enforces a route's declaration before the handler runs.
+type Gate struct {
+	Defs           Catalog
+	MetadataLoaded func() bool
+	LoginPassword  func(ctx context.Context, user, password string, peer net.Addr) (*auth.Identity, error)
+	Penalty        func(http.ResponseWriter, *http.Request)
+	TokensOnly     bool
+	Counters       *auth.Attempts
+	FindUser       func(name string) (auth.User, bool)
+	ResolveNode    func(name string) string // expands the short name of a node
+	Logger         *slog.Logger
+
+	router   router
+	served   []Endpoint
+	refusals auth.Refusals
+}
+
+// Register adds routes. It fails if a route lacks its tag or its virtual host check.
+func (s *Gate) Register(routes []Route) error {
+	for _, x := range routes {
+		method, patterns, _ := strings.Cut(x.Match, " ")
+		for pattern := range strings.FieldsSeq(patterns) {
+			e := Endpoint{method, pattern, x}
+			if err := e.validate(); err != nil {
+				return err
+			}
+			s.served = append(s.served, e)
+			s.router.handle(method, pattern, func(w http.ResponseWriter, r *http.Request, p Params) error { return s.serve(&e, w, r, p) })
+		}
+	}
+	return nil
+}
+
+// Endpoints returns the registered endpoints.
+func (s *Gate) Endpoints() []Endpoint { return s.served }
+
+// AllowedMethods returns the Allow header for the path of r, or "" if no route has that path.
+func (s *Gate) AllowedMethods(r *http.Request) string {
+	if found, _ := s.router.find(sentPath(r)); found != nil {
+		return found.allow()
+	}
+	return ""
+}
+
+func (s *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if err := s.router.serve(w, r); err != nil {
+		s.fail(w, err)
+	}
+}
+
+// Require wraps a handler outside the API so that it requires a tag.
+func (s *Gate) Require(tag Tag, h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r, err := s.admit(&Route{Tag: tag}, w, r, nil)
+		if err != nil {
+			s.fail(w, err)
+			return
+		}
+		h.ServeHTTP(w, r)
+	})
+}
+
+func (s *Gate) fail(w http.ResponseWriter, err error) {
+	if e, ok := errors.AsType[*Error](err); ok && e.denied != nil {
+		s.denied(e.denied...)
+	}
+	WriteError(w, err)
+}
+
+// serve runs all checks of an endpoint, and then its handler. Clients can observe the order of the checks.
+func (s *Gate) serve(e *Endpoint, w http.ResponseWriter, r *http.Request, p Params) error {
+	if err := s.checkRestrictions(e, r); err != nil {
+		return err
+	}
+	r, err := s.admit(&e.Route, w, r, p)
+	if err != nil {
+		return err
+	}
+	r, err = e.checkInput(&s.router, r)
+	if err != nil {
+		return err
+	}
+	r, err = s.readBarrier(e, w, r, p)
+	if err != nil {
+		return err
+	}
+	if e.MustExist && !s.Defs.Exists(p, s.FindUser) {
+		return ErrMissing
+	}
+	if node, named := p["node"]; named {
+		p["node"] = s.ResolveNode(node)
+	}
+	return e.Handler(w, r, p)
+}
+
+func (s *Gate) checkRestrictions(e *Endpoint, r *http.Request) error {
+	c := CallerOf(r.Context())
+	_, _, password := r.BasicAuth()
+	_, _, given := credentials(r)
+	switch {
+	case c.Operator, c.Watching:
+	case e.Closed != "":
+		return NewError(http.StatusMethodNotAllowed, "method_not_allowed", e.Closed)
+	case e.Tag <= LoggingIn || !s.TokensOnly:
+	case password:
+		return Refuse(&Caller{From: r.RemoteAddr}, BasicAuthDisabled)
+	case !given:
+		return Refuse(&Caller{From: r.RemoteAddr}, "HTTP access denied: no credentials")
+	}
+	return nil
+}
+
+// admit authenticates and authorizes a request, and validates the names in it. The returned request carries the caller.
+func (s *Gate) admit(x *Route, w http.ResponseWriter, r *http.Request, p Params) (*http.Request, error) {
+	c := CallerOf(r.Context())
+	login := x.Tag > LoggingIn && !c.Operator && !c.Watching
+	if login {
+		var err error
+		if c, err = s.Authenticate(w, r); err != nil {
+			s.CountAttempt(r, false)
+			return nil, err
+		}
+		r = r.WithContext(WithCaller(r.Context(), c))
+	}
+	invalid := s.checkNames(r, c, p) // first, because it may resolve the names that permissions depend on
+	refusal := x.refusal(s.Defs, c, r.Method, p)
+	if login {
+		s.CountAttempt(r, refusal == "")
+	}
+	switch {
+	case refusal != "":
+		return nil, Refuse(c, refusal)
+	case invalid != "":
+		return nil, BadRequest(invalid)
+	}
+	return r, nil
+}

@@ -1,0 +1,62 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A node that was frozen or cut off has an old copy of users and definitions, and may reach the others again a moment
+// before it has heard what is new. Who was an administrator then must not make another one in that moment.
+
+// changesDefinitions tells the routes that need a majority of the cluster. All that change something are taken to, but
+// those about how a node runs, about clients and about messages: an operator needs them most when there is none.
+func changesDefinitions(method, pattern string) bool {
+	begins := func(s string) bool { return strings.HasPrefix(pattern, s) }
+	ends := func(s string) bool { return strings.HasSuffix(pattern, s) }
+	return method != get &&
+		!slices.ContainsFunc([]string{
+			"/api/warren/nodes/{node}/", "/api/warren/queues/", "/api/warren/exchanges/", "/api/warren/authenticate",
+			"/api/connections/", "/api/reset", "/api/auth/", "/api/login",
+		}, begins) &&
+		!slices.ContainsFunc([]string{"/publish", "/get", "/contents", "/actions", "/leader", "/start/{node}"}, ends)
+}
+
+// exportPaths have all definitions at once.
+var exportPaths = []string{"/api/definitions", "/api/definitions/{vhost}", "/api/all-configuration"}
+
+// CatchUpTime is how long a node may take to catch up. Then it counts as without a majority.
+const CatchUpTime = 4 * time.Second
+
+// readBarrier waits until this node has caught up, if the endpoint changes or exports definitions, and then authorizes
+// the caller again. That does not count as another login attempt. Without a majority, a change fails and an export
+// uses the node's local copy.
+func (s *Gate) readBarrier(e *Endpoint, w http.ResponseWriter, r *http.Request, p Params) (*http.Request, error) {
+	c := CallerOf(r.Context())
+	exports := e.Method == get && slices.Contains(exportPaths, e.Pattern)
+	// An event stream polls again anyway, and the permissions of the control socket never change.
+	if c.Watching || (!exports && (c.Operator || !changesDefinitions(e.Method, e.Pattern))) {
+		return r, nil
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), CatchUpTime)
+	defer cancel()
+	if err := s.Defs.Current(ctx); err != nil {
+		if !exports || r.Context().Err() != nil {
+			return nil, err
+		}
+		s.Logger.Warn("exporting definitions that may be stale: this node could not catch up with the cluster", "error", err)
+	}
+	if c.Operator {
+		return r, nil
+	}
+	c, err := s.Authenticate(w, r)
+	if err != nil {
+		return nil, err
+	}
+	if refusal := e.refusal(s.Defs, c, r.Method, p); refusal != "" {
+		return nil, Refuse(c, refusal)
+	}
+	return r.WithContext(WithCaller(r.Context(), c)), nil
+}

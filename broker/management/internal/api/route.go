@@ -1,0 +1,99 @@
+// Package api is the machinery that all resources of the HTTP API share: route declarations, authentication and
+// authorization, request parsing, lists and errors. It serves no route itself.
+package api
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+)
+
+const get, put, post, del = http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete
+
+// Route is an entry of a resource's route table. It declares who may call a handler, and what the handler takes and
+// returns. The Gate enforces the declaration, and the OpenAPI document is generated from it.
+type Route struct {
+	Match     string     // a method and one or more path patterns, separated by spaces
+	Tag       Tag        // required
+	VHost     vhostCheck // required if a pattern has {vhost}
+	MustExist bool       // respond with 404 unless the virtual host and the user in the path exist
+	Closed    string     // if set, the reason why only the control socket may use the route
+	Handler   Handler
+
+	Query    string // names of the query parameters
+	Body     string // fields of the JSON body as name:type; required fields end in !
+	Selects  bool   // the body selects the objects to act on, so it is checked strictly
+	Form     string // media type of the request body, if it is not JSON
+	Response any    // a value of the type of a 200 response; nil if there is none
+	Media    string // media type of the response, if it is not JSON
+	Async    bool   // the operation continues after the response
+}
+
+// Groups of query parameters, for Route.Query.
+const (
+	Listing  = "columns sort sort_reverse page page_size name use_regex "
+	Sampling = "lengths_age lengths_incr msg_rates_age msg_rates_incr data_rates_age data_rates_incr node_stats_age node_stats_incr "
+	Browsing = "after limit truncate state encoding routing_key header text"
+)
+
+// Endpoint is one method and path pattern of a Route.
+type Endpoint struct {
+	Method, Pattern string
+	Route
+}
+
+// Tag is the user tag that a route requires. The zero value is invalid.
+type Tag int
+
+// The values of Route.Tag. An administrator passes every check.
+const (
+	Anyone     Tag = iota + 1 // including unauthenticated clients
+	LoggingIn                 // the credentials are in the body, and the handler checks them
+	Management                // any tag of the HTTP API
+	Policymaker
+	Owner // being the user in the path; otherwise monitoring to read and administrator to delete
+	Monitoring
+	Administrator
+)
+
+// vhostCheck is the access to the virtual host in its path that a route requires. The zero value is invalid for such a path.
+type vhostCheck int
+
+// The values of Route.VHost.
+const (
+	VHostAccess    vhostCheck = iota + 1 // the caller needs access to the virtual host
+	VHostOrMonitor                       // the caller needs access or the monitoring tag
+	AnyVHost                             // no check: the route shows nothing that its variant for all virtual hosts hides
+)
+
+func (e *Endpoint) validate() error {
+	switch {
+	case e.Tag == 0:
+		return fmt.Errorf("route %s %s declares no tag", e.Method, e.Pattern)
+	case !strings.Contains(e.Pattern, "{vhost}"):
+	case e.VHost == 0:
+		return fmt.Errorf("route %s %s declares no virtual host check", e.Method, e.Pattern)
+	case e.Tag <= LoggingIn:
+		return fmt.Errorf("route %s %s needs a login to check its virtual host", e.Method, e.Pattern)
+	}
+	return nil
+}
+
+// refusal returns why an authenticated caller may not use the route, or "". A virtual host that does not exist passes,
+// so that the response is 404.
+func (x *Route) refusal(defs Catalog, c *Caller, method string, p Params) string {
+	vhost, named := p["vhost"]
+	exempt := x.VHost == AnyVHost || (x.VHost == VHostOrMonitor && c.CanMonitor())
+	denied := named && !exempt && defs.HasVHost(vhost) && !c.CanAccess(vhost)
+	switch {
+	case x.Tag == Administrator && !c.IsAdministrator():
+		return "Not administrator user"
+	case x.Tag == Monitoring && !c.CanMonitor():
+		return "Not monitor user"
+	case x.Tag == Policymaker && (denied || !c.canSetPolicy()), x.Tag == Owner && !c.CanActOn(p["user"], method):
+		return "User not authorised to access object"
+	case denied:
+		return "User not authorised to access virtual host"
+	}
+	return ""
+}

@@ -1,0 +1,116 @@
+package api
+
+import (
+	"cmp"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// Params are the parts of a path that its route names.
+type Params map[string]string
+
+// Handler serves a request that has passed the checks of its route. It either responds or returns an error, never both.
+type Handler func(w http.ResponseWriter, r *http.Request, p Params) error
+
+// router finds handlers by the segments of a path as it was sent, still escaped:
+// the vhost "/" is the segment %2F, which net/http's own mux cannot tell from a slash.
+// The segments . and .. are names like any other.
+type router struct{ resources []*resource }
+
+// resource is what answers on one pattern.
+type resource struct {
+	pattern []string // segments; {name} stands for any but the empty one
+	methods map[string]Handler
+}
+
+// handle adds a method of a pattern such as /api/vhosts/{vhost}. A GET answers HEAD, too.
+func (rt *router) handle(method, pattern string, h Handler) {
+	segments := strings.Split(strings.TrimPrefix(pattern, "/"), "/")
+	i := slices.IndexFunc(rt.resources, func(r *resource) bool { return slices.Equal(r.pattern, segments) })
+	if i < 0 {
+		i = len(rt.resources)
+		rt.resources = append(rt.resources, &resource{pattern: segments, methods: make(map[string]Handler)})
+	}
+	rt.resources[i].methods[method] = h
+	if method == http.MethodGet {
+		rt.resources[i].methods[http.MethodHead] = h
+	}
+}
+
+// find is the resource of a path, nil when there is none. Of several that match,
+// the one with the most fixed segments wins.
+func (rt *router) find(escapedPath string) (*resource, Params) {
+	path, ok := strings.CutPrefix(escapedPath, "/")
+	if !ok {
+		return nil, nil
+	}
+	segments := strings.Split(strings.TrimSuffix(path, "/"), "/")
+	for i, s := range segments {
+		if segments[i], ok = unescape(s); !ok {
+			return nil, nil
+		}
+	}
+	var best *resource
+	var found Params
+	for _, r := range rt.resources {
+		if p, ok := r.match(segments); ok && (best == nil || len(p) < len(found)) {
+			best, found = r, p
+		}
+	}
+	return best, found
+}
+
+// sentPath is the path as the client sent it. URL.EscapedPath encodes a partly escaped path again
+// after decoding it, which turns the %2F in a name into a separator.
+func sentPath(r *http.Request) string { return cmp.Or(r.URL.RawPath, r.URL.EscapedPath()) }
+
+func unescape(segment string) (string, bool) {
+	s, err := url.PathUnescape(segment)
+	return s, err == nil
+}
+
+func (r *resource) match(segments []string) (Params, bool) {
+	if len(segments) != len(r.pattern) {
+		return nil, false
+	}
+	p := Params{}
+	for i, want := range r.pattern {
+		name, variable := strings.CutPrefix(want, "{")
+		switch {
+		case !variable && segments[i] != want, variable && segments[i] == "":
+			return nil, false
+		case variable:
+			p[strings.TrimSuffix(name, "}")] = segments[i]
+		}
+	}
+	return p, true
+}
+
+// allow lists the methods of a resource in RabbitMQ's order.
+func (r *resource) allow() string {
+	var list []string
+	for _, m := range []string{http.MethodHead, http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete} {
+		if r.methods[m] != nil {
+			list = append(list, m)
+		}
+	}
+	return strings.Join(append(list, http.MethodOptions), ", ")
+}
+
+// serve calls the handler of a request. Without one, the response is 404 or 405, as in RabbitMQ.
+func (rt *router) serve(w http.ResponseWriter, r *http.Request) error {
+	res, p := rt.find(sentPath(r))
+	if res == nil {
+		return ErrMissing
+	}
+	if h := res.methods[r.Method]; h != nil {
+		return h(w, r, p)
+	}
+	w.Header().Set("Allow", res.allow())
+	if r.Method == http.MethodOptions {
+		return nil
+	}
+	return &Error{Status: http.StatusMethodNotAllowed}
+}

@@ -1,0 +1,109 @@
+package api
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Names must be UTF-8: AMQP clients cannot address any others, and JSON cannot show them. The first release
+// stored such names, so requests that read or delete an existing object may still use one, either by its exact
+// bytes or as lists show it, with U+FFFD for each invalid byte.
+
+// checkNames returns the reason to refuse a request whose path or query is not UTF-8, or "". It replaces
+// the listed form of a stored name in p with that name.
+func (s *Gate) checkNames(r *http.Request, c *Caller, p Params) (reason string) {
+	if !validValues(r.URL.Query()) {
+		return "the query string is not valid UTF-8; percent-encode its values as UTF-8"
+	}
+	keys := slices.Sorted(maps.Keys(p))
+	if i := slices.Index(keys, "vhost"); i > 0 { // the other names are looked up in it
+		keys[0], keys[i] = keys[i], keys[0]
+	}
+	for _, key := range keys {
+		name := p[key]
+		if !strings.ContainsRune(name, utf8.RuneError) { // which also finds invalid bytes
+			continue
+		}
+		var stored []string
+		if r.Method != put && r.Method != post {
+			stored = s.storedNames(r, c, p, key)
+		}
+		if slices.Contains(stored, name) {
+			continue
+		}
+		if !utf8.ValidString(name) {
+			return fmt.Sprintf("%s in the path is not valid UTF-8; percent-encode names as UTF-8", pathValue(key, name))
+		}
+		stored = slices.DeleteFunc(stored, func(s string) bool { return string([]rune(s)) != name })
+		if len(stored) > 1 {
+			for i := range stored {
+				stored[i] = Escaped(stored[i])
+			}
+			slices.Sort(stored)
+			return fmt.Sprintf("%s matches several names that are not valid UTF-8; use one of these in the path: %s", pathValue(key, name), strings.Join(stored, ", "))
+		}
+		if len(stored) == 1 {
+			p[key] = stored[0]
+		}
+	}
+	return ""
+}
+
+func pathValue(key, name string) string {
+	if key == "password" {
+		return "the password"
+	}
+	return fmt.Sprintf("%s '%s'", key, Escaped(name))
+}
+
+func validValues(values url.Values) bool {
+	for key, list := range values {
+		if !utf8.ValidString(key) || slices.ContainsFunc(list, func(v string) bool { return !utf8.ValidString(v) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// storedNames lists the existing names that a path parameter can refer to and that the caller may know.
+func (s *Gate) storedNames(r *http.Request, c *Caller, p Params, key string) (names []string) {
+	if key == "vhost" {
+		return s.Defs.VHosts(c.CanSeeVHost)
+	}
+	vhost, inVHost := p["vhost"]
+	if inVHost && !c.CanAccess(vhost) {
+		return nil
+	}
+	route := strings.Split(sentPath(r), "/") // "", "api", the kind of object, ...
+	kind, toExchange := route[2], len(route) > 6 && route[6] == "e"
+	s.Defs.View(func(t *topology.Topology) {
+		switch {
+		case key == "queue", key == "destination" && !toExchange:
+			for _, q := range t.Queues(vhost) {
+				names = append(names, q.Name)
+			}
+		case key == "exchange", key == "source", key == "destination":
+			for _, x := range t.Exchanges(vhost) {
+				names = append(names, x.Name)
+			}
+		case kind == "policies", kind == "operator-policies":
+			for _, policy := range t.Policies(vhost, kind == "operator-policies") {
+				names = append(names, policy.Name)
+			}
+		case (kind == "parameters" || kind == "global-parameters") && c.canSetPolicy():
+			for _, parameter := range t.Parameters() {
+				if key == "name" && parameter.VHost == vhost && parameter.Component == p["component"] {
+					names = append(names, parameter.Name)
+				}
+			}
+		}
+	})
+	return names
+}

@@ -1,0 +1,201 @@
+// Package auditlog records who changed what, and serves the recent audit events.
+package auditlog
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/management/audit"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/broker/tail"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Log records changes in the node's log, and keeps the most recent ones for the API.
+type Log struct {
+	Defs         api.Catalog
+	Peers        nodequery.Client
+	Nodes        api.NodeSet
+	Logger       *slog.Logger
+	ClientLogger *slog.Logger // for changes by messaging clients
+
+	changes   recentEvents // by operators
+	byClients recentEvents
+}
+
+// Routes returns the route table.
+func (s *Log) Routes() []api.Route {
+	return []api.Route{
+		{Match: "GET /api/warren/audit", Tag: api.Administrator, Handler: s.listAudit, Query: api.Listing + "text", Response: []AuditLine{}},
+	}
+}
+
+// MaxEvents is how many changes by operators a node remembers, and how many by AMQP clients,
+// which may make thousands a second; its log has them all.
+const MaxEvents = 1000
+
+// maxValueBytes are told of a value: clients may send long ones.
+const maxValueBytes = 1 << 10
+
+// AuditLine says who changed what.
+type AuditLine struct {
+	At      int64               `json:"at"` // ms since 1970
+	Who     string              `json:"who"`
+	From    string              `json:"from"`
+	What    string              `json:"what"`
+	Details map[string]string   `json:"details"`
+	Changes []map[string]string `json:"changes,omitempty"` // the details of each, where several share the line
+	Node    string              `json:"node"`
+	Client  bool                `json:"client"` // it came over AMQP
+
+	bytes int // of the details
+}
+
+// recentEvents is the newest changes that were made through this node, as JSON.
+type recentEvents struct {
+	mu    sync.Mutex
+	lines tail.Lines
+}
+
+func (l *recentEvents) add(line AuditLine) {
+	text, _ := json.Marshal(&line) // nothing in it can fail
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.lines.Add(text)
+	if l.lines.Len() > MaxEvents {
+		l.lines.Forget()
+	}
+}
+
+func (l *recentEvents) all() [][]byte {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	all := l.lines.Newest(MaxEvents)
+	for i, line := range all {
+		all[i] = bytes.Clone(line)
+	}
+	return all
+}
+
+// Record writes the line that says who changed what, and from where. No secret is ever in it.
+func (s *Log) Record(r *http.Request, what string, attrs ...any) {
+	s.RecordAs(api.CallerOf(r.Context()), what, attrs...)
+}
+
+// Finish responds to a change that ended with err, and audits it if it succeeded.
+func (s *Log) Finish(w http.ResponseWriter, r *http.Request, err error, created bool, what string, attrs ...any) error {
+	if err == nil || errors.Is(err, policy.ErrPending) {
+		s.Record(r, what, attrs...)
+	}
+	if err != nil {
+		return err
+	}
+	return api.Done(w, created)
+}
+
+func (s *Log) RecordAs(c *api.Caller, what string, attrs ...any) {
+	s.changes.add(s.line(s.Logger, c.Name(), c.From, what, attrs))
+}
+
+// recordChange is audit for what clients can change, too. Nothing is written if nothing changed.
+func (s *Log) recordChange(r *http.Request, c topology.Change) {
+	if what, attrs := audit.Change(&c); what != "" {
+		s.Record(r, what, attrs...)
+	}
+}
+
+// line writes a line to the log, and returns it to be remembered.
+func (s *Log) line(log *slog.Logger, who, from, what string, attrs []any) AuditLine {
+	l := AuditLine{At: time.Now().UnixMilli(), Who: who, From: from, What: what, Details: make(map[string]string, len(attrs)/2), Node: s.Nodes.Self()}
+	for i := 0; i+1 < len(attrs); i += 2 {
+		text := spec.Format(attrs[i+1])
+		if len(text) > maxValueBytes {
+			text = strings.ToValidUTF8(text[:maxValueBytes], "") + "..."
+			attrs[i+1] = text
+		}
+		key := fmt.Sprint(attrs[i])
+		l.Details[key] = text
+		l.bytes += len(key) + len(text)
+	}
+	log.Info("audit", append([]any{"who", who, "from", from, "what", what}, attrs...)...)
+	return l
+}
+
+// has says whether any word of a line contains text. Of changes that share the line it leaves those that do.
+func (l *AuditLine) has(text string) bool {
+	if strings.Contains(l.Who, text) || strings.Contains(l.From, text) || strings.Contains(l.What, text) {
+		return true
+	}
+	lacks := func(details map[string]string) bool {
+		for key, value := range details {
+			if strings.Contains(key+"="+value, text) {
+				return false
+			}
+		}
+		return true
+	}
+	l.Changes = slices.DeleteFunc(l.Changes, lacks)
+	return len(l.Changes) > 0 || !lacks(l.Details)
+}
+
+// listAudit answers with the newest changes through all nodes, the last one first; the
+// query's text leaves those that contain it. As many by operators as by clients are kept here, too.
+func (s *Log) listAudit(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+	text := r.URL.Query().Get("text")
+	list := []AuditLine{}
+	for _, l := range nodequery.Collect[AuditLine](r.Context(), s.Peers, nodequery.Request{Kind: nodequery.Audit}) {
+		if l.has(text) {
+			list = append(list, l)
+		}
+	}
+	slices.SortStableFunc(list, func(a, b AuditLine) int { return cmp.Compare(b.At, a.At) })
+	kept := make(map[bool]int)
+	return api.ReplyList(w, r, slices.DeleteFunc(list, func(l AuditLine) bool {
+		kept[l.Client]++
+		return kept[l.Client] > MaxEvents
+	}))
+}
+
+// Apply carries out a change of the definitions and answers the request if that fails. Something may
+// have changed then, too, as a queue is defined that is not ready yet.
+func (s *Log) Apply(r *http.Request, c topology.Command) (topology.Result, error) {
+	result, err := s.Defs.Apply(r.Context(), c)
+	if errors.Is(err, policy.ErrPending) { // the change is stored, but the caller audits only a success
+		what, attrs := audit.Command(c)
+		s.Record(r, what, attrs...)
+	}
+	return result, err
+}
+
+// WarnCaller logs warnings about an object and adds them to the response.
+func (s *Log) WarnCaller(w http.ResponseWriter, object string, warnings []string) {
+	object = spec.Truncate(object)
+	for _, reason := range warnings {
+		s.Logger.Warn("setting accepted with a warning", "object", object, "reason", reason)
+		api.AddWarning(w, object+": "+reason)
+	}
+}
+
+// RecordClient records a change by a messaging client.
+func (s *Log) RecordClient(i *core.Info, c topology.Change) {
+	what, attrs := audit.Change(&c)
+	line := s.line(s.ClientLogger, i.User, i.Peer.String(), what, attrs)
+	line.Client = true
+	s.byClients.add(line)
+}
+
+// Lines returns this node's recent audit events as JSON.
+func (s *Log) Lines() [][]byte { return append(s.changes.all(), s.byClients.all()...) }

@@ -1,0 +1,58 @@
+package auditlog
+
+import (
+	"sync"
+
+	"github.com/warrenmq/warren/broker/management/internal/api"
+)
+
+// The first importLines changes of an import get their own lines in the audit list. Later changes share
+// lines of about sharedBytes, so that one import cannot evict all other lines.
+const (
+	importLines = 200
+	sharedBytes = 4 << 10
+)
+
+// importAudit audits the changes of one import.
+type importAudit struct {
+	log    *Log
+	caller *api.Caller
+
+	mu     sync.Mutex
+	lines  int                   // changes that got their own lines
+	shared map[string]*AuditLine // unfinished shared lines, by event
+}
+
+// BeginImport starts to audit an import. The caller must call Flush at the end.
+func (s *Log) BeginImport(c *api.Caller) *importAudit {
+	return &importAudit{log: s, caller: c, shared: make(map[string]*AuditLine)}
+}
+
+// Add logs a change and adds it to the audit list.
+func (a *importAudit) Add(what string, attrs ...any) {
+	line := a.log.line(a.log.Logger, a.caller.Name(), a.caller.From, what, attrs)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.lines < importLines {
+		a.lines++
+		a.log.changes.add(line)
+		return
+	}
+	to := a.shared[what]
+	if to == nil {
+		to = &AuditLine{At: line.At, Who: line.Who, From: line.From, What: what, Details: map[string]string{}, Node: line.Node}
+		a.shared[what] = to
+	}
+	to.Changes, to.bytes = append(to.Changes, line.Details), to.bytes+line.bytes
+	if to.bytes >= sharedBytes {
+		a.log.changes.add(*to)
+		delete(a.shared, what)
+	}
+}
+
+// Flush adds the unfinished shared lines to the audit list.
+func (a *importAudit) Flush() {
+	for _, what := range api.SortedKeys(a.shared) {
+		a.log.changes.add(*a.shared[what])
+	}
+}

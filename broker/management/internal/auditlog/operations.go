@@ -1,0 +1,49 @@
+package auditlog
+
+import (
+	"errors"
+	"net/http"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Operations declares, binds, purges and deletes through the broker's core with a caller's permissions, and audits the changes.
+type Operations struct {
+	Defs       api.Catalog
+	Audit      *Log
+	QueueAdmin core.QueueAdmin
+	Core       core.Config
+}
+
+// Perform runs an operation of the core as the caller, and responds with its error or with success.
+func (s *Operations) Perform(w http.ResponseWriter, r *http.Request, vhost string, operation func(*core.Session) (created bool, err error)) error {
+	c := api.CallerOf(r.Context())
+	request := core.Request{
+		Identity: c.Identity, VHost: vhost, Administrator: c.IsAdministrator(), Queues: s.QueueAdmin,
+		Changed: func(change topology.Change) { s.Audit.recordChange(r, change) },
+	}
+	if c.Operator {
+		request.Identity = auth.Trusted(c.User(), s.Defs.HasVHost)
+	}
+	created := false
+	session, err := request.Session(s.Core)
+	if err == nil {
+		created, err = operation(session)
+	}
+	if _, denied := errors.AsType[*auth.Error](err); denied {
+		return api.AccessRefused(c, err)
+	}
+	switch refusal, _ := errors.AsType[*core.Error](err); {
+	case err == nil:
+		return api.Done(w, created)
+	case refusal != nil && refusal.Kind == core.AccessRefused:
+		return api.NotAuthorized("Access refused.")
+	case refusal != nil && refusal.Kind == core.NotImplemented:
+		return api.BadRequest("NOT_IMPLEMENTED - " + refusal.Text)
+	default:
+		return core.WithoutResource(err)
+	}
+}

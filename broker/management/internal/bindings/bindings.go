@@ -1,0 +1,279 @@
+// Package bindings serves the bindings of queues and exchanges.
+package bindings
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// API serves bindings.
+type API struct {
+	Defs       api.Catalog
+	Operations *auditlog.Operations
+}
+
+// Routes returns the route table.
+func (s *API) Routes() []api.Route {
+	toQueue, toExchange := between{s, false}, between{s, true}
+	return []api.Route{
+		{
+			Match: "GET /api/queues/{vhost}/{queue}/bindings", Tag: api.Management, VHost: api.VHostAccess,
+			Handler: s.queueBindings, Query: api.Listing, Response: []bindingJSON{},
+		},
+		{
+			Match: "GET /api/exchanges/{vhost}/{exchange}/bindings/source", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
+			Handler: api.ListOf(s.ofExchange(true)), Query: api.Listing, Response: []bindingJSON{},
+		},
+		{
+			Match: "GET /api/exchanges/{vhost}/{exchange}/bindings/destination", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
+			Handler: api.ListOf(s.ofExchange(false)), Query: api.Listing, Response: []bindingJSON{},
+		},
+		{
+			Match: "GET /api/bindings /api/bindings/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
+			Handler: api.ListOf(s.bindings), Query: api.Listing, Response: []bindingJSON{},
+		},
+		{
+			Match: "GET /api/bindings/{vhost}/e/{source}/q/{destination}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
+			Handler: api.ListOf(toQueue.all), Query: api.Listing, Response: []bindingJSON{},
+		},
+		{
+			Match: "POST /api/bindings/{vhost}/e/{source}/q/{destination}", Tag: api.Management, VHost: api.VHostAccess,
+			Handler: toQueue.post, Body: "routing_key:string arguments:object",
+		},
+		{
+			Match: "GET /api/bindings/{vhost}/e/{source}/q/{destination}/{props}", Tag: api.Management, VHost: api.VHostAccess,
+			Handler: toQueue.get, Response: bindingJSON{},
+		},
+		{Match: "DELETE /api/bindings/{vhost}/e/{source}/q/{destination}/{props}", Tag: api.Management, VHost: api.VHostAccess, Handler: toQueue.del},
+		{
+			Match: "GET /api/bindings/{vhost}/e/{source}/e/{destination}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
+			Handler: api.ListOf(toExchange.all), Query: api.Listing, Response: []bindingJSON{},
+		},
+		{
+			Match: "POST /api/bindings/{vhost}/e/{source}/e/{destination}", Tag: api.Management, VHost: api.VHostAccess,
+			Handler: toExchange.post, Body: "routing_key:string arguments:object",
+		},
+		{
+			Match: "GET /api/bindings/{vhost}/e/{source}/e/{destination}/{props}", Tag: api.Management, VHost: api.VHostAccess,
+			Handler: toExchange.get, Response: bindingJSON{},
+		},
+		{Match: "DELETE /api/bindings/{vhost}/e/{source}/e/{destination}/{props}", Tag: api.Management, VHost: api.VHostAccess, Handler: toExchange.del},
+	}
+}
+
+// between answers for the bindings from an exchange to a queue, or to an exchange.
+type between struct {
+	*API
+	toExchange bool
+}
+
+func (s between) ends(p api.Params) topology.Binding {
+	b := topology.Binding{VHost: p["vhost"], Source: spec.ExchangeName(p["source"]), Destination: p["destination"], ToExchange: s.toExchange}
+	if s.toExchange {
+		b.Destination = spec.ExchangeName(b.Destination)
+	}
+	return b
+}
+
+// candidates returns the bindings between the two ends, including the implicit one.
+func (s between) candidates(p api.Params) (list []*topology.Binding) {
+	ends := s.ends(p)
+	s.Defs.View(func(t *topology.Topology) {
+		if ends.Source == "" && !s.toExchange && t.Queue(ends.VHost, ends.Destination) != nil {
+			list = append(list, implicit(ends.VHost, ends.Destination))
+		}
+		list = append(list, t.BindingsTo(ends.VHost, ends.Destination, s.toExchange)...)
+	})
+	return slices.DeleteFunc(list, func(b *topology.Binding) bool { return b.Source != ends.Source })
+}
+
+func (s between) all(_ context.Context, p api.Params) []bindingJSON {
+	list := []bindingJSON{}
+	for _, b := range s.candidates(p) {
+		list = append(list, Show(b))
+	}
+	slices.SortStableFunc(list, func(a, b bindingJSON) int {
+		return cmp.Or(cmp.Compare(a.RoutingKey, b.RoutingKey), cmp.Compare(a.PropertiesKey, b.PropertiesKey))
+	})
+	return list
+}
+
+// implicit is the binding that every queue has from the default exchange.
+func implicit(vhost, queue string) *topology.Binding {
+	return &topology.Binding{VHost: vhost, Destination: queue, RoutingKey: queue}
+}
+
+// one finds a binding by the properties key in the path.
+func (s between) one(p api.Params) *topology.Binding {
+	key := canonical(p["props"])
+	for _, b := range slices.Backward(s.candidates(p)) {
+		if Show(b).PropertiesKey == key {
+			return b
+		}
+	}
+	return nil
+}
+
+// canonical is a properties key however often a client has escaped it.
+func canonical(props string) string {
+	key, hash, hashed := strings.Cut(props, "~")
+	if plain, err := url.QueryUnescape(key); err == nil {
+		key = plain
+	}
+	key = escapedKey(key)
+	if hashed {
+		key += "~" + hash
+	}
+	return key
+}
+
+// escapedKey is a routing key in a properties key, where ~ has a meaning.
+func escapedKey(key string) string { return strings.ReplaceAll(url.QueryEscape(key), "~", "%7E") }
+
+func (s between) get(w http.ResponseWriter, _ *http.Request, p api.Params) error {
+	b := s.one(p)
+	if b == nil {
+		return api.ErrMissing
+	}
+	return api.Reply(w, Show(b))
+}
+
+func (s between) post(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	f, err := s.Defs.BodyIn(r, p)
+	if err != nil {
+		return err
+	}
+	b, reason := spec.Binding(s.ends(p), f)
+	if reason != "" {
+		return api.BadRequest(reason)
+	}
+	return s.Operations.Perform(w, r, b.VHost, func(session *core.Session) (bool, error) {
+		err := session.Bind(r.Context(), b)
+		if err == nil {
+			w.Header().Set("Location", api.Escaped(p["destination"])+"/"+api.Escaped(Show(&b).PropertiesKey))
+		}
+		return true, err
+	})
+}
+
+func (s between) del(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	b := s.one(p)
+	if b == nil {
+		return api.ErrMissing
+	}
+	return s.Operations.Perform(w, r, b.VHost, func(session *core.Session) (bool, error) { return false, session.Unbind(r.Context(), *b) })
+}
+
+// ofExchange lists the bindings that lead from an exchange, or to one.
+func (s *API) ofExchange(from bool) func(context.Context, api.Params) []bindingJSON {
+	return func(_ context.Context, p api.Params) []bindingJSON {
+		list, name := []bindingJSON{}, spec.ExchangeName(p["exchange"])
+		s.Defs.View(func(t *topology.Topology) {
+			if !from {
+				for _, b := range t.BindingsTo(p["vhost"], name, true) {
+					list = append(list, Show(b))
+				}
+				return
+			}
+			if name == "" {
+				list = append(list, implicitBindings(t, p["vhost"])...)
+				return
+			}
+			for _, b := range t.Bindings(p["vhost"]) {
+				if b.Source == name {
+					list = append(list, Show(b))
+				}
+			}
+		})
+		return list
+	}
+}
+
+type bindingJSON struct {
+	Source          string         `json:"source"`
+	VHost           string         `json:"vhost"`
+	Destination     string         `json:"destination"`
+	DestinationType string         `json:"destination_type"`
+	RoutingKey      string         `json:"routing_key"`
+	Arguments       map[string]any `json:"arguments"`
+	PropertiesKey   string         `json:"properties_key"`
+}
+
+// Names returns the fields that the name parameter searches.
+func (b *bindingJSON) Names() []string { return []string{b.Source, b.Destination, b.RoutingKey} }
+
+func Show(b *topology.Binding) bindingJSON {
+	j := bindingJSON{b.Source, b.VHost, b.Destination, "queue", b.RoutingKey, message.JSONTable(b.Arguments), ""}
+	if b.ToExchange {
+		j.DestinationType = "exchange"
+	}
+	j.PropertiesKey = propertiesKey(j.RoutingKey, j.Arguments)
+	return j
+}
+
+// propertiesKey names a binding among those of its two ends. The hash only has to be stable.
+func propertiesKey(key string, arguments map[string]any) string {
+	switch {
+	case len(arguments) == 0 && key == "":
+		return "~"
+	case len(arguments) == 0:
+		return escapedKey(key)
+	}
+	b, _ := json.Marshal(arguments) // values of table: they can be said
+	hash := sha256.Sum256(b)
+	return escapedKey(key) + "~" + base64.RawURLEncoding.EncodeToString(hash[:6])
+}
+
+// implicitBindings are the bindings from the default exchange to each queue. Who knows the name of one for direct replies may answer.
+func implicitBindings(t *topology.Topology, vhost string) (list []bindingJSON) {
+	for _, q := range t.Queues(vhost) {
+		if !topology.IsReplyQueue(q.Name) {
+			list = append(list, Show(implicit(vhost, q.Name)))
+		}
+	}
+	return list
+}
+
+// bindings are those of the vhost that the path names, or of all; of each vhost
+// the implicit ones, from the default exchange to every queue, come first.
+func (s *API) bindings(ctx context.Context, p api.Params) []bindingJSON {
+	list := []bindingJSON{}
+	vhosts := s.Defs.Visible(ctx, p)
+	s.Defs.View(func(t *topology.Topology) {
+		for _, vhost := range vhosts {
+			list = append(list, implicitBindings(t, vhost)...)
+			for _, b := range t.Bindings(vhost) {
+				list = append(list, Show(b))
+			}
+		}
+	})
+	return list
+}
+
+func (s *API) queueBindings(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	q, err := s.Defs.FindQueue(p)
+	if err != nil {
+		return err
+	}
+	list := []bindingJSON{Show(implicit(q.VHost, q.Name))}
+	s.Defs.View(func(t *topology.Topology) {
+		for _, b := range t.BindingsTo(q.VHost, q.Name, false) {
+			list = append(list, Show(b))
+		}
+	})
+	return api.ReplyList(w, r, list)
+}

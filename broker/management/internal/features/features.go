@@ -1,0 +1,152 @@
+// Package features serves RabbitMQ's feature flags and related routes, whose responses are mostly fixed.
+package features
+
+import (
+	"net/http"
+
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// API serves the version, feature flags and deprecated features that RabbitMQ's tools ask for.
+type API struct {
+	Defs            api.Catalog
+	RabbitMQVersion string
+}
+
+// Routes returns the route table.
+func (s *API) Routes() []api.Route {
+	return []api.Route{
+		{Match: "GET /api/version", Tag: api.Management, Handler: s.getVersion, Response: ""},
+		{Match: "GET /api/feature-flags", Tag: api.Management, Handler: s.featureFlags, Query: api.Listing, Response: []featureJSON{}},
+		{Match: "PUT /api/feature-flags/{name}/enable", Tag: api.Administrator, Handler: s.enableFeature},
+		{
+			Match: "GET /api/deprecated-features", Tag: api.Management,
+			Handler: s.deprecatedFeatures(false), Query: api.Listing, Response: []deprecatedJSON{},
+		},
+		{
+			Match: "GET /api/deprecated-features/used", Tag: api.Management,
+			Handler: s.deprecatedFeatures(true), Query: api.Listing, Response: []deprecatedJSON{},
+		},
+		{Match: "GET /api/extensions", Tag: api.Management, Handler: listExtensions, Query: api.Listing, Response: []any{}},
+	}
+}
+
+// featureJSON is one of RabbitMQ's feature flags.
+type featureJSON struct {
+	Name       string `json:"name"`
+	Desc       string `json:"desc"`
+	DocURL     string `json:"doc_url"`
+	State      string `json:"state"`
+	Stability  string `json:"stability"`
+	ProvidedBy string `json:"provided_by"`
+}
+
+// features are those whose behaviour Warren always has: clients look for them by name, and scripts enable them.
+var features = [...]struct{ name, desc string }{
+	{"classic_mirrored_queue_version", "No effect, because durable queues are always replicated"},
+	{"classic_queue_type_delivery_support", "Message delivery works the same way for all queue types"},
+	{"detailed_queues_endpoint", "Detailed queue list at /api/queues/detailed"},
+	{"direct_exchange_routing_v2", "Direct exchanges look up bindings by routing key"},
+	{"drop_unroutable_metric", "Dropped unroutable messages are counted"},
+	{"empty_basic_get_metric", "basic.get calls on an empty queue are counted"},
+	{"feature_flags_v2", "Nodes agree on the features that all of them support"},
+	{"implicit_default_bindings", "Every queue is implicitly bound to the default exchange"},
+	{"khepri_db", "Definitions are replicated with Raft"},
+	{"listener_records_in_ets", "Each node reports its own listeners"},
+	{"maintenance_mode_status", "Nodes can be put into maintenance mode"},
+	{"message_containers", "Messages keep their original properties"},
+	{"message_containers_deaths_v2", "Dead-lettering events are recorded in order"},
+	{"quorum_queue", "Quorum queues"},
+	{"quorum_queue_non_voters", "New replicas catch up before they vote"},
+	{"rabbitmq_4.0.0", "Required by tools that expect RabbitMQ 4.0"},
+	{"rabbitmq_4.1.0", "Required by tools that expect RabbitMQ 4.1"},
+	{"rabbitmq_4.2.0", "Required by tools that expect RabbitMQ 4.2"},
+	{"restart_streams", "The leader of a stream can move to another node"},
+	{"stream_queue", "Streams"},
+	{"tracking_records_in_ets", "Each node tracks its own connections"},
+	{"user_limits", "Per-user connection and channel limits"},
+	{"virtual_host_metadata", "Virtual hosts have a description and tags"},
+}
+
+func (s *API) featureFlags(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+	list := make([]featureJSON, len(features))
+	for i, f := range features {
+		list[i] = featureJSON{f.name, f.desc, "", "enabled", "required", "rabbit"}
+	}
+	return api.ReplyList(w, r, list)
+}
+
+// enableFeature agrees to what is so already.
+func (s *API) enableFeature(w http.ResponseWriter, _ *http.Request, p api.Params) error {
+	for _, f := range features {
+		if f.name == p["name"] || p["name"] == "all" {
+			return api.Done(w, false)
+		}
+	}
+	return api.BadRequest("unsupported")
+}
+
+// deprecatedJSON is something that RabbitMQ is about to give up.
+type deprecatedJSON struct {
+	Name       string `json:"name"`
+	Desc       string `json:"desc"`
+	Phase      string `json:"deprecation_phase"`
+	DocURL     string `json:"doc_url"`
+	ProvidedBy string `json:"provided_by"`
+}
+
+// deprecated are those that Warren has, or accepts: nothing here goes away.
+var deprecated = [...]struct {
+	deprecatedJSON
+	used func(*topology.Topology, string) bool // in a vhost; nil: the definitions do not tell
+}{
+	{deprecatedJSON{"classic_queue_mirroring", "Policies with ha-mode. They have no effect, because durable queues are always replicated", "removed", "", "rabbit"}, mirrors},
+	{deprecatedJSON{"global_qos", "A prefetch limit shared by all consumers of a channel", "permitted_by_default", "", "rabbit"}, nil},
+	{deprecatedJSON{"transient_nonexcl_queues", "Queues that are neither durable nor exclusive", "permitted_by_default", "", "rabbit"}, transient},
+}
+
+func mirrors(t *topology.Topology, vhost string) bool {
+	for _, p := range t.Policies(vhost, false) {
+		if p.Definition["ha-mode"] != nil {
+			return true
+		}
+	}
+	return false
+}
+
+func transient(t *topology.Topology, vhost string) bool {
+	for _, q := range t.Queues(vhost) {
+		if !q.Durable && !q.Exclusive && !topology.IsReplyQueue(q.Name) {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *API) deprecatedFeatures(onlyUsed bool) api.Handler {
+	return func(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+		list := []deprecatedJSON{}
+		s.Defs.View(func(t *topology.Topology) {
+			for _, d := range deprecated {
+				is := !onlyUsed
+				for _, vhost := range t.VHosts() {
+					is = is || (d.used != nil && d.used(t, vhost))
+				}
+				if is {
+					list = append(list, d.deprecatedJSON)
+				}
+			}
+		})
+		return api.ReplyList(w, r, list)
+	}
+}
+
+func (s *API) getVersion(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
+	return api.Reply(w, s.RabbitMQVersion)
+}
+
+// listExtensions answers with an empty list: of plugins' things that there are none of here.
+func listExtensions(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+	return api.ReplyList(w, r, []any{})
+}

@@ -1,0 +1,87 @@
+package links
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/worker"
+)
+
+// federationLinkJSON is a link's status in RabbitMQ's shape. The fields from Forwarded on are Warren's own.
+type federationLinkJSON struct {
+	Node             string `json:"node"`
+	Exchange         string `json:"exchange,omitempty"`
+	UpstreamExchange string `json:"upstream_exchange,omitempty"`
+	Queue            string `json:"queue,omitempty"`
+	UpstreamQueue    string `json:"upstream_queue,omitempty"`
+	ConsumerTag      string `json:"consumer_tag,omitempty"`
+	Type             string `json:"type"`
+	VHost            string `json:"vhost"`
+	Upstream         string `json:"upstream"`
+	ID               string `json:"id"`
+	Status           string `json:"status"`
+	Error            string `json:"error,omitempty"`
+	LocalConnection  string `json:"local_connection,omitempty"`
+	URI              string `json:"uri"`
+	Timestamp        string `json:"timestamp"`
+	Forwarded        uint64 `json:"forwarded"`
+	Pending          uint64 `json:"pending"`
+	Reason           string `json:"reason,omitempty"` // why a link that has not failed moves no messages
+	Warning          string `json:"warning,omitempty"`
+}
+
+func showFederationLink(s *worker.Status) federationLinkJSON {
+	field := func(name string) string {
+		text, changing := s.Details[name].(string)
+		if !changing {
+			text, _ = s.Info[name].(string)
+		}
+		return text
+	}
+	j := federationLinkJSON{
+		Node: s.Node, Exchange: field("exchange"), UpstreamExchange: field("upstream_exchange"),
+		Queue: field("queue"), UpstreamQueue: field("upstream_queue"), ConsumerTag: field("consumer_tag"),
+		Type: field("type"), VHost: s.Key.VHost, Upstream: s.Parameter, ID: field("id"), Status: string(s.State),
+		URI: field("uri"), Timestamp: s.Since.UTC().Format(time.DateTime), Forwarded: s.Forwarded, Pending: s.Pending,
+	}
+	switch s.State {
+	case worker.Failed:
+		j.Status, j.Error = "error", s.Reason
+	case worker.Running:
+		j.LocalConnection, j.Reason, j.Warning = field("local_connection"), field("reason"), field("warning")
+	default:
+		j.Reason = s.Reason
+	}
+	return j
+}
+
+func (s *API) federationLinks(ctx context.Context, p api.Params) []federationLinkJSON {
+	list := []federationLinkJSON{}
+	for _, status := range s.workerStatuses(ctx, worker.Federation, s.Defs.Visible(ctx, p)) {
+		list = append(list, showFederationLink(&status))
+	}
+	return list
+}
+
+func (s *API) listFederationLinks(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	return api.ReplyList(w, r, s.federationLinks(r.Context(), p))
+}
+
+func (s *API) listDownFederationLinks(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	return api.ReplyList(w, r, slices.DeleteFunc(s.federationLinks(r.Context(), p), func(l federationLinkJSON) bool {
+		return l.Status == string(worker.Running) || l.Status == string(worker.Starting)
+	}))
+}
+
+// restartFederationLink ignores the node in the path, because the link may have moved since the caller listed it.
+func (s *API) restartFederationLink(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	for _, status := range s.workerStatuses(r.Context(), worker.Federation, []string{p["vhost"]}) {
+		if status.Info["id"] == p["id"] {
+			return s.restartWorker(w, r, status.Key)
+		}
+	}
+	return api.ErrMissing
+}

@@ -1,0 +1,168 @@
+// Package links serves the status of shovels and federation links, and pauses and restarts them.
+package links
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/management/internal/parameters"
+	"github.com/warrenmq/warren/broker/management/nodequery"
+	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/worker"
+)
+
+// API serves shovels and federation links.
+type API struct {
+	Defs    api.Catalog
+	Audit   *auditlog.Log
+	Peers   nodequery.Client
+	Workers func() *worker.Supervisor
+	Params  *parameters.Runtime
+}
+
+// Routes returns the route table.
+func (s *API) Routes() []api.Route {
+	return []api.Route{
+		{
+			Match: "GET /api/shovels /api/shovels/{vhost}", Tag: api.Monitoring, VHost: api.AnyVHost, MustExist: true,
+			Handler: api.ListOf(s.shovels), Query: api.Listing, Response: []map[string]any{},
+		},
+		// RabbitMQ lets monitoring users call the next four routes, although they reveal passwords or change the
+		// cluster.
+		{
+			Match: "GET /api/shovels/vhost/{vhost}/{name}", Tag: api.Policymaker, VHost: api.VHostAccess,
+			Handler: ofShovel(s.Params.Get), Response: parameters.ParameterJSON{},
+		},
+		{Match: "DELETE /api/shovels/vhost/{vhost}/{name}", Tag: api.Policymaker, VHost: api.VHostAccess, Handler: ofShovel(s.deleteShovel)},
+		{Match: "DELETE /api/shovels/vhost/{vhost}/{name}/restart", Tag: api.Policymaker, VHost: api.VHostAccess, Handler: s.restartShovel},
+		{
+			Match: "DELETE /api/federation-links/vhost/{vhost}/{id}/{node}/restart", Tag: api.Policymaker, VHost: api.VHostAccess,
+			Handler: s.restartFederationLink,
+		},
+		{
+			Match: "GET /api/warren/links /api/warren/links/{vhost}", Tag: api.Monitoring, VHost: api.AnyVHost, MustExist: true,
+			Handler: api.ListOf(s.links), Query: api.Listing, Response: []linkJSON{},
+		},
+		{
+			Match: "GET /api/federation-links /api/federation-links/{vhost}", Tag: api.Monitoring, VHost: api.AnyVHost,
+			Handler: s.listFederationLinks, Query: api.Listing, Response: []federationLinkJSON{},
+		},
+		{
+			Match: "GET /api/federation-links/state/down /api/federation-links/{vhost}/state/down", Tag: api.Monitoring, VHost: api.AnyVHost,
+			Handler: s.listDownFederationLinks, Query: api.Listing, Response: []federationLinkJSON{},
+		},
+		{Match: "DELETE /api/warren/links/{vhost}/{kind}/{name}/restart", Tag: api.Policymaker, VHost: api.VHostAccess, Handler: s.restartLink},
+		{
+			Match: "PUT /api/shovels/vhost/{vhost}/{name}/pause", Tag: api.Policymaker, VHost: api.VHostAccess,
+			Handler: s.pauseLink(topology.ShovelComponent, true, "shovel.paused"),
+		},
+		{
+			Match: "PUT /api/shovels/vhost/{vhost}/{name}/resume", Tag: api.Policymaker, VHost: api.VHostAccess,
+			Handler: s.pauseLink(topology.ShovelComponent, false, "shovel.resumed"),
+		},
+		{
+			Match: "PUT /api/federation-upstreams/{vhost}/{name}/pause", Tag: api.Policymaker, VHost: api.VHostAccess,
+			Handler: s.pauseLink(topology.UpstreamComponent, true, "federation.upstream.paused"),
+		},
+		{
+			Match: "PUT /api/federation-upstreams/{vhost}/{name}/resume", Tag: api.Policymaker, VHost: api.VHostAccess,
+			Handler: s.pauseLink(topology.UpstreamComponent, false, "federation.upstream.resumed"),
+		},
+	}
+}
+
+// linkJSON is a shovel or federation link. Unlike RabbitMQ's routes, it has one shape for both.
+type linkJSON struct {
+	Kind      worker.Kind    `json:"kind"`
+	VHost     string         `json:"vhost"`
+	Name      string         `json:"name"`
+	Parameter string         `json:"parameter"`
+	State     worker.State   `json:"state"`
+	Reason    string         `json:"reason,omitempty"`
+	PausedBy  string         `json:"paused_by,omitempty"`
+	Node      string         `json:"node,omitempty"`
+	Since     int64          `json:"since"`
+	Forwarded uint64         `json:"forwarded"`
+	Pending   uint64         `json:"pending"`
+	Blocked   string         `json:"blocked,omitempty"`
+	Info      map[string]any `json:"info,omitempty"`
+	Details   map[string]any `json:"details,omitempty"`
+}
+
+var pausedBy = map[topology.Pause]string{
+	topology.PausedByOperator: "operator", topology.PausedByImport: "import", topology.PausedByUpgrade: "upgrade",
+}
+
+// links lists the shovels and federation links, and the upstreams that have no link.
+func (s *API) links(ctx context.Context, p api.Params) []linkJSON {
+	vhosts := []string{p["vhost"]}
+	if _, one := p["vhost"]; !one {
+		vhosts = s.Defs.VHosts(api.CallerOf(ctx).CanSeeVHost)
+	}
+	list := []linkJSON{}
+	type upstream struct{ vhost, name string }
+	linked := make(map[upstream]bool)
+	for _, x := range s.workerStatuses(ctx, "", vhosts) {
+		if x.Key.Kind == worker.Federation {
+			linked[upstream{x.Key.VHost, x.Parameter}] = true
+		}
+		list = append(list, linkJSON{
+			Kind: x.Key.Kind, VHost: x.Key.VHost, Name: x.Key.Name, Parameter: x.Parameter,
+			State: x.State, Reason: x.Reason, PausedBy: pausedBy[x.Pause], Node: x.Node, Since: x.Since.UnixMilli(),
+			Forwarded: x.Forwarded, Pending: x.Pending, Blocked: x.Blocked, Info: x.Info, Details: x.Details,
+		})
+	}
+	s.Defs.View(func(t *topology.Topology) {
+		for _, x := range t.Parameters() {
+			if x.Component != topology.UpstreamComponent || linked[upstream{x.VHost, x.Name}] || !slices.Contains(vhosts, x.VHost) {
+				continue
+			}
+			link, _ := t.Link(x.VHost, x.Component, x.Name)
+			row := linkJSON{Kind: "upstream", VHost: x.VHost, Name: x.Name, Parameter: x.Name, PausedBy: pausedBy[link.Pause],
+				State: "unused", Reason: "no policy federates an exchange or queue from this upstream"}
+			if link.Pause != topology.NotPaused {
+				row.State, row.Reason = worker.Paused, worker.PauseReason(worker.Federation, link.Pause)
+			}
+			list = append(list, row)
+		}
+	})
+	return list
+}
+
+// pauseLink pauses or resumes a shovel, or all links of a federation upstream.
+func (s *API) pauseLink(component string, paused bool, event string) api.Handler {
+	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
+		var link topology.Link
+		var known bool
+		s.Defs.View(func(t *topology.Topology) { link, known = t.Link(p["vhost"], component, p["name"]) })
+		if !known {
+			return api.ErrMissing
+		}
+		// An older version stored it without checking that its author may access the virtual hosts in its URIs.
+		if c := api.CallerOf(r.Context()); link.Pause == topology.PausedByUpgrade && !c.IsAdministrator() {
+			return api.Refuse(c, "Not administrator user")
+		}
+		result, err := s.Audit.Apply(r, topology.PauseLink{VHost: p["vhost"], Component: component, Name: p["name"], Paused: paused})
+		if len(result.Changes) > 0 {
+			s.Audit.Record(r, event, "vhost", p["vhost"], "name", p["name"])
+		}
+		if err != nil {
+			return err
+		}
+		if paused && component == topology.ShovelComponent {
+			var x topology.Parameter
+			s.Defs.View(func(t *topology.Topology) { x, _ = t.Parameter(p["vhost"], component, p["name"]) })
+			s.Audit.WarnCaller(w, fmt.Sprintf("shovel %q in vhost %q", x.Name, x.VHost), spec.ShovelPauseWarnings(x))
+		}
+		return api.Done(w, false)
+	}
+}
+
+func (s *API) restartLink(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	return s.restartWorker(w, r, worker.Key{Kind: worker.Kind(p["kind"]), VHost: p["vhost"], Name: p["name"]})
+}

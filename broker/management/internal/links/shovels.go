@@ -1,0 +1,69 @@
+package links
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"time"
+
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/worker"
+)
+
+// ofShovel adapts a handler of runtime parameters to a path that names no component.
+func ofShovel(h api.Handler) api.Handler {
+	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
+		return h(w, r, api.Params{"component": topology.ShovelComponent, "vhost": p["vhost"], "name": p["name"]})
+	}
+}
+
+func (s *API) shovels(ctx context.Context, p api.Params) []map[string]any {
+	list := []map[string]any{}
+	for _, status := range s.workerStatuses(ctx, worker.Shovel, s.Defs.Visible(ctx, p)) {
+		list = append(list, showShovel(&status))
+	}
+	return list
+}
+
+// showShovel returns a status in RabbitMQ's shape. Unlike RabbitMQ, it names the ends in every state.
+func showShovel(status *worker.Status) map[string]any {
+	j := map[string]any{
+		"name": status.Key.Name, "vhost": status.Key.VHost, "type": "dynamic", "node": status.Node,
+		"state": string(status.State), "timestamp": status.Since.UTC().Format(time.DateTime),
+		"forwarded": status.Forwarded, "pending": status.Pending, "remaining": "unlimited", "remaining_unacked": "unlimited",
+	}
+	maps.Copy(j, status.Info)
+	maps.Copy(j, status.Details)
+	switch status.State {
+	case worker.Running:
+		j["state"] = cmp.Or(status.Blocked, "running")
+		j["blocked_status"] = j["state"]
+	case worker.Failed:
+		j["state"] = "terminated"
+	}
+	if status.Reason != "" {
+		j["reason"] = status.Reason
+	}
+	return j
+}
+
+func (s *API) deleteShovel(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	x, found := s.Params.Find(p)
+	value, _ := x.Value.(map[string]any)
+	switch {
+	case !found && s.Defs.HasVHost(p["vhost"]):
+		return api.Done(w, false) // as in RabbitMQ
+	case value["internal"] == true:
+		return api.NewError(http.StatusMethodNotAllowed, "protected", fmt.Sprintf(
+			"Cannot delete protected shovel '%s' in virtual host '%s'. Use delete_shovel --force, or clear its parameter.", x.Name, x.VHost))
+	default:
+		return s.Params.Delete(w, r, p)
+	}
+}
+
+func (s *API) restartShovel(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	return s.restartWorker(w, r, worker.Key{Kind: worker.Shovel, VHost: p["vhost"], Name: p["name"]})
+}

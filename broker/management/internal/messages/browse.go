@@ -1,0 +1,431 @@
+package messages
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Browser lists, moves, deletes and reschedules stored messages without consuming them.
+type Browser struct {
+	Defs  api.Catalog
+	Audit *auditlog.Log
+	Store Store
+	Now   func() time.Time
+}
+
+// Routes returns the route table.
+func (s *Browser) Routes() []api.Route {
+	return []api.Route{
+		{
+			Match: "GET /api/warren/queues/{vhost}/{queue}/messages /api/warren/exchanges/{vhost}/{exchange}/messages",
+			Tag:   api.Management, VHost: api.VHostAccess, Handler: s.browseMessages, Query: api.Browsing, Response: browsedJSON{},
+		},
+		{
+			Match: "POST /api/warren/queues/{vhost}/{queue}/messages/delete /api/warren/exchanges/{vhost}/{exchange}/messages/delete",
+			Tag:   api.Management, VHost: api.VHostAccess,
+			Handler: s.operateMessages("delete"), Selects: true, Body: operateBody, Response: operatedJSON{},
+		},
+		{
+			Match: "POST /api/warren/queues/{vhost}/{queue}/messages/move /api/warren/exchanges/{vhost}/{exchange}/messages/move",
+			Tag:   api.Management, VHost: api.VHostAccess,
+			Handler: s.operateMessages("move"), Selects: true, Body: operateBody + " to:object", Response: operatedJSON{},
+		},
+		{
+			Match: "POST /api/warren/queues/{vhost}/{queue}/messages/requeue /api/warren/exchanges/{vhost}/{exchange}/messages/requeue",
+			Tag:   api.Management, VHost: api.VHostAccess,
+			Handler: s.operateMessages("requeue"), Selects: true, Body: operateBody, Response: operatedJSON{},
+		},
+		{
+			Match: "GET /api/queues/{vhost}/{queue}/scheduled /api/exchanges/{vhost}/{exchange}/scheduled",
+			Tag:   api.Management, VHost: api.VHostAccess,
+			Handler: s.listScheduled, Query: "after limit truncate encoding", Response: scheduledPage{},
+		},
+		{
+			Match: "PUT /api/queues/{vhost}/{queue}/scheduled/{message_id} /api/queues/{vhost}/{queue}/scheduled/number/{number}",
+			Tag:   api.Management, VHost: api.VHostAccess,
+			Handler: s.changeScheduled, Selects: true, Body: "deliver_at:integer!", Response: map[string]uint64{},
+		},
+		{
+			Match: "DELETE /api/queues/{vhost}/{queue}/scheduled/{message_id} /api/queues/{vhost}/{queue}/scheduled/number/{number}",
+			Tag:   api.Management, VHost: api.VHostAccess, Handler: s.changeScheduled, Response: map[string]uint64{},
+		},
+		{
+			Match: "PUT /api/exchanges/{vhost}/{exchange}/scheduled/{message_id} /api/exchanges/{vhost}/{exchange}/scheduled/number/{number}",
+			Tag:   api.Management, VHost: api.VHostAccess,
+			Handler: s.changeScheduled, Selects: true, Body: "deliver_at:integer!", Response: map[string]uint64{},
+		},
+		{
+			Match: "DELETE /api/exchanges/{vhost}/{exchange}/scheduled/{message_id} /api/exchanges/{vhost}/{exchange}/scheduled/number/{number}",
+			Tag:   api.Management, VHost: api.VHostAccess, Handler: s.changeScheduled, Response: map[string]uint64{},
+		},
+	}
+}
+
+// Store reads and changes the messages of any queue. See management.Messages.
+type Store interface {
+	Browse(ctx context.Context, id queue.ID, b leader.Browse, filter string) (leader.Sight, error)
+	Operate(ctx context.Context, id queue.ID, o leader.Operation) (leader.Operated, error)
+	ListScheduled(ctx context.Context, id queue.ID, q leader.ScheduleQuery) (leader.SchedulePage, error)
+	ChangeScheduled(ctx context.Context, id queue.ID, c leader.ScheduleChange) (uint64, error)
+}
+
+const (
+	browseLimit    = 50   // messages of an answer, unless the request says how many
+	browseLimitMax = 500  // whatever it says
+	browsePayload  = 4096 // bytes of each payload, likewise
+	browseBytesMax = 16 << 20
+)
+
+// browsedMessage is a message in its queue. Times are in milliseconds, as everywhere.
+type browsedMessage struct {
+	Number       uint64 `json:"number"`
+	State        string `json:"state"`
+	Consumer     string `json:"consumer_tag,omitempty"`
+	Redelivered  bool   `json:"redelivered"`
+	Returned     uint32 `json:"returned" renamed:"requeue_count"` // times
+	Failed       uint32 `json:"failed"`                           // those that count against the delivery limit
+	PublishedAt  int64  `json:"published_at"`
+	ExpiresAt    int64  `json:"expires_at,omitempty"`
+	Reason       string `json:"reason,omitempty"` // of its death
+	DiedAt       int64  `json:"died_at,omitempty"`
+	Exchange     string `json:"exchange"`
+	RoutingKey   string `json:"routing_key"`
+	PayloadBytes int    `json:"payload_bytes"`
+	content
+}
+
+// The states of a message. A queue's dead letters that are on their way to where they
+// belong have numbers of their own, and are only shown when they are asked for.
+const (
+	stateReady   = "ready"
+	stateUnacked = "unacknowledged"
+	stateDead    = "dead_lettered"
+)
+
+func showBrowsed(m *leader.Browsed, deadLettered bool, encoding string) browsedMessage {
+	body := m.Message.Body
+	if len(body) < m.BodyBytes {
+		body = api.WholeCharacters(body)
+	}
+	j := browsedMessage{
+		Number: m.Number, State: stateReady, Consumer: m.Consumer, Redelivered: m.Redelivered, Returned: m.Returned, Failed: m.Failed,
+		PublishedAt: m.At.UnixMilli(), Exchange: m.Message.Exchange, RoutingKey: m.Message.RoutingKey, PayloadBytes: m.BodyBytes,
+		content: contentOf(m.Message.Properties, body, browseBytesMax, encoding),
+	}
+	if !m.Deadline.IsZero() {
+		j.ExpiresAt = m.Deadline.UnixMilli()
+	}
+	switch {
+	case deadLettered:
+		j.State, j.Reason, j.DiedAt = stateDead, m.Reason.String(), m.Died.UnixMilli()
+	case m.Held:
+		j.State = stateUnacked
+	}
+	return j
+}
+
+// messageQueue finds the queue that holds the messages in the path, if the caller may read them. That is either the
+// named queue or the hidden queue of a delayed message exchange.
+func (s *Browser) messageQueue(r *http.Request, p api.Params) (q topology.Queue, err error) {
+	name, ofExchange := p["exchange"]
+	if ofExchange {
+		err = api.ErrMissing
+		s.Defs.View(func(t *topology.Topology) {
+			if x := t.Exchange(p["vhost"], name); x != nil && x.DelayQueue != 0 {
+				q, err = *t.QueueByID(x.DelayQueue), nil
+			}
+		})
+	} else {
+		name = p["queue"]
+		q, err = s.Defs.FindQueue(p)
+	}
+	if err != nil {
+		return q, err
+	}
+	if err := checkAccess(r, auth.Read, auth.Resource{VHost: p["vhost"], Name: name, Exchange: ofExchange}); err != nil {
+		return q, err
+	}
+	if err := topology.CheckExclusive(&q, ""); err != nil && !api.CallerOf(r.Context()).IsAdministrator() {
+		return q, err
+	}
+	return q, nil
+}
+
+// checkAccess says whether the caller may do something as a client of AMQP; if not, it
+// answers the request.
+func checkAccess(r *http.Request, a auth.Access, to auth.Resource) error {
+	c := api.CallerOf(r.Context())
+	if c.Operator {
+		return nil
+	}
+	if err := c.Identity.CheckAccess(a, to); err != nil {
+		return api.NotAuthorized(err.Error())
+	}
+	return nil
+}
+
+// browseMessages shows what is in a queue, page by page, and leaves it as it is.
+func (s *Browser) browseMessages(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	q, err := s.messageQueue(r, p)
+	if err != nil {
+		return err
+	}
+	query := r.URL.Query()
+	after, wrong1 := api.QueryNumber(query, "after", 0, 1<<63)
+	limit, wrong2 := api.QueryNumber(query, "limit", browseLimit, browseLimitMax)
+	payload, wrong3 := api.QueryNumber(query, "truncate", browsePayload, browseBytesMax)
+	filter, wrong4 := filterInQuery(query)
+	state, encoding := query.Get("state"), query.Get("encoding")
+	switch {
+	case wrong1+wrong2+wrong3+wrong4 != "":
+		return api.BadRequest(cmp.Or(wrong1, wrong2, wrong3, wrong4))
+	case state != "" && state != stateUnacked && state != stateDead:
+		return api.BadRequest("state must be unacknowledged or dead_lettered, or be omitted")
+	case encoding == "":
+		encoding = "auto"
+	case encoding != "auto" && encoding != "base64":
+		return api.BadRequest("Unsupported encoding. Please use auto or base64.")
+	}
+	look := leader.Browse{After: after, Limit: int(limit), Bytes: int(payload), Letters: state == stateDead, Held: state == stateUnacked}
+	sight, err := s.Store.Browse(r.Context(), q.ID, look, filter)
+	if err != nil {
+		return err
+	}
+	list := make([]browsedMessage, len(sight.Messages))
+	for i := range list {
+		list[i] = showBrowsed(&sight.Messages[i], look.Letters, encoding)
+	}
+	return api.Reply(w, browsedJSON{list, next(sight.Next)})
+}
+
+type browsedJSON struct {
+	Messages []browsedMessage `json:"messages"`
+	Next     *uint64          `json:"next"` // null: that was all
+}
+
+func next(n uint64) *uint64 {
+	if n == 0 {
+		return nil
+	}
+	return &n
+}
+
+// operateTime is how long messages are looked for by a filter before those that were found
+// are dealt with.
+const operateTime = 3 * time.Second
+
+// operateMessages deletes, moves or requeues single messages: those with the numbers that
+// the request names, or that its filter finds.
+func (s *Browser) operateMessages(what string) api.Handler {
+	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
+		q, err := s.messageQueue(r, p)
+		if err != nil {
+			return err
+		}
+		f, err := api.Body(r)
+		if err != nil {
+			return err
+		}
+		o, reason := operationOf(f)
+		search, invalid := searchOf(f)
+		if reason = cmp.Or(reason, invalid); reason == "" {
+			switch what {
+			case "move":
+				o.To, reason = destinationOf(f)
+			case "requeue":
+				o.To = requeueTarget(&q, o.Letters)
+			}
+		}
+		if reason != "" {
+			return api.BadRequest(reason)
+		}
+		if o.To != nil {
+			if err := s.checkMove(r, q.VHost, o.To); err != nil {
+				return err
+			}
+		}
+		var more uint64
+		if o.Numbers == nil {
+			if o.Numbers, more, err = s.find(r.Context(), q.ID, search, o.Letters); err != nil {
+				return err
+			}
+		}
+		done, err := s.Store.Operate(r.Context(), q.ID, o)
+		if errors.Is(err, leader.ErrUnavailable) { // it may have removed messages
+			s.Audit.Record(r, "messages."+what, "vhost", q.VHost, "queue", q.Name, "messages", done.Done, "outcome", "unknown")
+		}
+		if err != nil {
+			return err
+		}
+		s.Audit.Record(r, "messages."+what, "vhost", q.VHost, "queue", q.Name, "messages", done.Done)
+		return api.Reply(w, operatedJSON{done.Done, done.Held, done.Failed, done.Cause, next(more)})
+	}
+}
+
+type operatedJSON struct {
+	Done   uint64  `json:"done"`
+	Held   uint64  `json:"held" renamed:"unacknowledged"` // consumers have them
+	Failed uint64  `json:"failed"`                        // could not be moved
+	Reason string  `json:"reason,omitempty"`
+	Next   *uint64 `json:"next"` // after which a filter has not looked yet; null: it has looked at all
+}
+
+// checkMove says whether the caller may publish to where messages are to go; if not, it
+// answers the request. To a topic exchange they keep their own keys only when the caller is
+// kept from none.
+func (s *Browser) checkMove(r *http.Request, vhost string, to *leader.Destination) error {
+	exchange := auth.Resource{VHost: vhost, Name: to.Exchange, Exchange: true}
+	if err := checkAccess(r, auth.Write, exchange); err != nil {
+		return err
+	}
+	var err error
+	topic := false
+	s.Defs.View(func(t *topology.Topology) {
+		if x := t.Exchange(vhost, to.Exchange); x != nil { // else no message can be moved there
+			err, topic = topology.CheckPublish(x), x.Type == topology.Topic
+		}
+	})
+	if c := api.CallerOf(r.Context()); err == nil && topic && !c.Operator {
+		switch {
+		case to.HasKey:
+			err = c.Identity.CheckTopicAccess(auth.Write, exchange, to.Key)
+		case !c.Identity.AnyTopic(exchange):
+			err = fmt.Errorf("topic permissions restrict user '%s' on exchange '%s' in vhost '%s', so to.routing_key is required", c.Name(), to.Exchange, vhost)
+		}
+	}
+	if err != nil {
+		return api.NotAuthorized(err.Error())
+	}
+	return nil
+}
+
+// requeueTarget is where requeued messages go: dead letters that are on their way into the queue
+// again, delayed messages to where they would go later, others to the queue in which they died.
+func requeueTarget(q *topology.Queue, deadLettered bool) *leader.Destination {
+	switch {
+	case q.Delays != "":
+		return &leader.Destination{}
+	case deadLettered:
+		return &leader.Destination{Queue: q.Name}
+	default:
+		return &leader.Destination{Back: true}
+	}
+}
+
+func operationOf(f spec.Object) (o leader.Operation, reason string) {
+	switch f["state"] {
+	case nil, "":
+	case stateDead:
+		o.Letters = true
+	default:
+		return o, "state must be dead_lettered, or be omitted"
+	}
+	list, given := f["numbers"].([]any)
+	_, filtered := f["filter"].(map[string]any)
+	if given == filtered || (f["numbers"] != nil && f["filter"] != nil) {
+		return o, "select the messages with either numbers or filter, but not both"
+	}
+	if len(list) > leader.MaxOperated {
+		return o, fmt.Sprintf("numbers must not have more than %d elements", leader.MaxOperated)
+	}
+	if given {
+		o.Numbers = []uint64{}
+	}
+	for _, v := range list {
+		n, ok := v.(int64)
+		if !ok || n <= 0 {
+			return o, "numbers must contain only positive integers"
+		}
+		o.Numbers = append(o.Numbers, uint64(n))
+	}
+	return o, ""
+}
+
+// destinationOf is where messages are moved: {"queue": name}, or {"exchange": name} with a
+// routing_key or their own.
+func destinationOf(f spec.Object) (*leader.Destination, string) {
+	object, _ := f["to"].(map[string]any)
+	to := spec.Object(object)
+	for name := range to {
+		if name != "queue" && name != "exchange" && name != "routing_key" {
+			return nil, fmt.Sprintf(`unknown field %q in "to"; use queue, or exchange and routing_key`, spec.Truncate(name))
+		}
+	}
+	queue, ok1 := to.OptionalString("queue")
+	exchange, ok2 := to.OptionalString("exchange")
+	key, ok3 := to.OptionalString("routing_key")
+	toExchange := to["exchange"] != nil
+	if !ok1 || !ok2 || !ok3 || (queue == "") == !toExchange {
+		return nil, `the field "to" must be an object with either "queue" or "exchange"`
+	}
+	return &leader.Destination{Queue: queue, Exchange: exchange, Key: key, HasKey: to["routing_key"] != nil}, ""
+}
+
+// messageSearch selects up to limit messages that match a filter, after a message number.
+type messageSearch struct {
+	filter string
+	after  uint64
+	limit  int
+}
+
+func searchOf(f spec.Object) (search messageSearch, reason string) {
+	limit, limited := f.Int("limit")
+	after, resumed := f.Int("after")
+	switch {
+	case f["limit"] != nil && (!limited || limit < 1):
+		return search, "limit must be a positive integer without a decimal point"
+	case f["after"] != nil && (!resumed || after < 0):
+		return search, "after must be 0 or a positive integer without a decimal point"
+	case f["numbers"] != nil && (limited || resumed):
+		return search, "limit and after apply only to a filter, not to numbers"
+	case !limited || limit > leader.MaxOperated:
+		limit = leader.MaxOperated
+	}
+	filter, reason := encodeFilter(spec.ObjectOf(f["filter"]))
+	return messageSearch{filter, uint64(after), int(limit)}, reason
+}
+
+// find returns the numbers of the selected messages, and the number after which to continue, or 0 at the end.
+func (s *Browser) find(ctx context.Context, id queue.ID, search messageSearch, deadLettered bool) (numbers []uint64, more uint64, err error) {
+	numbers, more = []uint64{}, search.after
+	for end := time.Now().Add(operateTime); ; {
+		look := leader.Browse{After: more, Limit: search.limit - len(numbers), Letters: deadLettered}
+		sight, err := s.Store.Browse(ctx, id, look, search.filter)
+		if err != nil {
+			return nil, 0, err
+		}
+		for i := range sight.Messages {
+			if !sight.Messages[i].Held {
+				numbers = append(numbers, sight.Messages[i].Number)
+			}
+		}
+		more = sight.Next
+		if more == 0 || len(numbers) >= search.limit || time.Now().After(end) {
+			return numbers, more, nil
+		}
+	}
+}
+
+const operateBody = "numbers:array filter:object state:string limit:integer after:integer"
+
+func (m browsedMessage) MarshalJSON() ([]byte, error) {
+	type plain browsedMessage
+	return api.MarshalRenamed(plain(m))
+}
+
+func (j operatedJSON) MarshalJSON() ([]byte, error) {
+	type plain operatedJSON
+	return api.MarshalRenamed(plain(j))
+}

@@ -1,0 +1,88 @@
+package messages
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/format10"
+	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// The words of a filter of messages; all that are given must hold.
+const (
+	filterKey    = "routing_key" // is this
+	filterHeader = "header"      // there is one of this name; with "name=value", and it says this
+	filterText   = "text"        // is in the payload
+)
+
+// filterEmptyKey replaces an empty routing_key between nodes. Earlier releases would read that as
+// "any key", but they refuse a word that they do not know.
+const filterEmptyKey = "empty_routing_key"
+
+// encodeFilter checks the filter of a request, and encodes it for matchMessages.
+func encodeFilter(filter map[string]any) (encoded, reason string) {
+	words := url.Values{}
+	for _, word := range slices.Sorted(maps.Keys(filter)) {
+		switch value, isString := filter[word].(string); {
+		case word != filterKey && word != filterHeader && word != filterText:
+			return "", fmt.Sprintf("unknown message filter %q; use routing_key, header or text", spec.Truncate(word))
+		case !isString:
+			return "", "the filter " + word + " must be a string"
+		case word == filterKey && value == "":
+			words.Set(filterEmptyKey, "true")
+		case value == "":
+			return "", "the filter " + word + " must not be empty; give a value or omit it"
+		case word == filterHeader && value[0] == '=':
+			return "", "the filter header must have a name, as in name or name=value"
+		default:
+			words.Set(word, value)
+		}
+	}
+	return words.Encode(), ""
+}
+
+// filterInQuery is encodeFilter for the parameters of a query.
+func filterInQuery(query url.Values) (encoded, reason string) {
+	filter := make(map[string]any)
+	for _, word := range []string{filterKey, filterHeader, filterText} {
+		if query.Has(word) {
+			filter[word] = query.Get(word)
+		}
+	}
+	return encodeFilter(filter)
+}
+
+// Match reads a filter that a node was sent by another.
+func Match(filter string) (func(*queue.Message) bool, error) {
+	words, err := url.ParseQuery(filter)
+	if err != nil {
+		return nil, err
+	}
+	for word := range words {
+		if word != filterKey && word != filterHeader && word != filterText && word != filterEmptyKey {
+			return nil, fmt.Errorf("unknown message filter %q; use routing_key, header or text", word)
+		}
+	}
+	key, text := words.Get(filterKey), []byte(words.Get(filterText))
+	header, value, valued := strings.Cut(words.Get(filterHeader), "=")
+	anyKey, anyHeader := !words.Has(filterKey) && !words.Has(filterEmptyKey), !words.Has(filterHeader)
+	return func(m *queue.Message) bool {
+		return (anyKey || m.RoutingKey == key) && bytes.Contains(m.Body, text) && (anyHeader || hasHeader(m, header, value, valued))
+	}, nil
+}
+
+func hasHeader(m *queue.Message, name, want string, valued bool) bool {
+	p, err := wire.ParseAcceptedProperties(format10.Properties091(m))
+	if err != nil {
+		return false // cannot be: they were checked when it was published
+	}
+	v, there := p.Headers[name]
+	return there && (!valued || fmt.Sprint(message.JSONValue(v)) == want)
+}

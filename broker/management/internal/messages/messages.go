@@ -1,0 +1,339 @@
+// Package messages serves individual messages: publishing, getting, browsing and scheduling.
+package messages
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"time"
+	"unicode/utf8"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/direct"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/wire"
+)
+
+// Client publishes and gets messages as an in-process client.
+type Client struct {
+	Defs api.Catalog
+	Dial func(ctx context.Context, id *auth.Identity, from, vhost string) (*direct.Client, error)
+}
+
+// Routes returns the route table.
+func (s *Client) Routes() []api.Route {
+	return []api.Route{
+		{
+			Match: "POST /api/queues/{vhost}/{queue}/get", Tag: api.Management, VHost: api.VHostAccess,
+			Handler: s.getMessages, Selects: true, Body: "ackmode:string! count:integer! encoding:string! truncate:integer",
+			Response: []gotten{},
+		},
+		// The path with an empty segment is for the default exchange.
+		{
+			Match: "POST /api/exchanges/{vhost}/{exchange}/publish /api/exchanges/{vhost}//publish",
+			Tag:   api.Management, VHost: api.VHostAccess,
+			Handler: s.publishMessage, Body: "routing_key:string! properties:object! payload:string! payload_encoding:string!",
+			Response: map[string]bool{},
+		},
+	}
+}
+
+// withChannel answers a request with what f makes of talking to the broker as the caller,
+// or with what the broker refused, in the words of refuse.
+func (s *Client) withChannel(w http.ResponseWriter, r *http.Request, vhost string, f func(*direct.Client) (answer any, err error), refuse refusal) error {
+	if !s.Defs.HasVHost(vhost) {
+		return api.NotFound("vhost_not_found")
+	}
+	caller := api.CallerOf(r.Context())
+	id := caller.Identity
+	if caller.Operator {
+		id = auth.Trusted(caller.Name(), s.Defs.HasVHost)
+	}
+	c, err := s.Dial(r.Context(), id, caller.From, vhost)
+	if err != nil {
+		return brokerError(w, r, err)
+	}
+	answer, err := f(c)
+	c.Close() // what is requeued is requeued before anybody hears of it
+	if err != nil {
+		return refuse(w, r, err)
+	}
+	return api.Reply(w, answer)
+}
+
+// refusal converts an error of the broker to a response.
+type refusal func(w http.ResponseWriter, r *http.Request, err error) error
+
+// brokerError says in HTTP what a client of AMQP would have been told.
+func brokerError(_ http.ResponseWriter, r *http.Request, err error) error {
+	closed, _ := errors.AsType[*direct.Closed](err)
+	switch {
+	case closed == nil:
+		return timeoutOr(r, err)
+	case closed.Code == wire.NotFound:
+		return api.NotFound("queue_not_found")
+	case closed.Code == wire.AccessRefused:
+		return api.NotAuthorized(closed.Text)
+	case closed.Code == wire.NotAllowed: // in the vhost
+		return api.NotAuthorized("Access refused.")
+	default:
+		return api.BadRequest(closed.Error())
+	}
+}
+
+// publishError is the same for a message, where RabbitMQ has but one status for what its exchange refuses.
+func publishError(w http.ResponseWriter, r *http.Request, err error) error {
+	closed, ok := errors.AsType[*direct.Closed](err)
+	switch {
+	case ok && closed.Code == wire.NotFound:
+		return api.NotFound("exchange_not_found")
+	case ok && closed.Code == wire.ResourceError: // a quota
+		w.Header().Set("Retry-After", "1")
+		return api.NewError(http.StatusTooManyRequests, "too_many_requests", closed.Text)
+	case ok:
+		return api.BadRequest(closed.Error())
+	case errors.Is(err, direct.ErrRefused):
+		return api.BadRequest("rejected Unable to publish message. Check queue limits.")
+	default:
+		return timeoutOr(r, err)
+	}
+}
+
+func timeoutOr(r *http.Request, err error) error {
+	if r.Context().Err() != nil {
+		return api.Unavailable(errors.New("the request timed out; the operation may or may not have been performed"))
+	}
+	return err
+}
+
+// gotten is a message that a caller took, or looked at.
+type gotten struct {
+	PayloadBytes int    `json:"payload_bytes"`
+	Redelivered  bool   `json:"redelivered"`
+	Exchange     string `json:"exchange"`
+	RoutingKey   string `json:"routing_key"`
+	MessageCount uint32 `json:"message_count"`
+	content
+}
+
+// content is a message's properties and as much of its payload as was asked for.
+type content struct {
+	Properties any    `json:"properties"`
+	Payload    string `json:"payload"`
+	Encoding   string `json:"payload_encoding"`
+}
+
+// ackMode says whether a caller takes messages at once, and else whether they are
+// rejected, and requeued; what is not answered is requeued as well.
+type ackMode struct{ noAck, reject, requeue bool }
+
+var ackModes = map[string]ackMode{
+	"ack_requeue_false":    {noAck: true},
+	"ack_requeue_true":     {},
+	"reject_requeue_false": {reject: true},
+	"reject_requeue_true":  {reject: true, requeue: true},
+}
+
+// maxGetBytes bounds the payloads of one answer: when they are more, it ends there.
+const maxGetBytes = 64 << 20
+
+func (s *Client) getMessages(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	f, err := api.Body(r, "ackmode", "count", "encoding")
+	if err != nil {
+		return err
+	}
+	name, _ := f.OptionalString("ackmode")
+	mode, known := ackModes[name]
+	count, whole := f.Int("count")
+	encoding, _ := f.OptionalString("encoding")
+	most, cut := f.Int("truncate")
+	switch {
+	case !known:
+		return api.BadRequest("ackmode must be ack_requeue_true, ack_requeue_false, reject_requeue_true or reject_requeue_false")
+	case !whole:
+		return api.BadField("not_integer", fmt.Sprint(f["count"]))
+	case encoding != "auto" && encoding != "base64":
+		return api.BadRequest("Unsupported encoding. Please use auto or base64.")
+	case f["truncate"] != nil && (!cut || most < 0):
+		return api.BadField("not_integer", fmt.Sprint(f["truncate"]))
+	case !cut:
+		most = math.MaxInt64
+	}
+	return s.withChannel(w, r, p["vhost"], func(c *direct.Client) (any, error) {
+		return take(c, p["queue"], count, mode, func(m *direct.Message) content { return contentOf(m.Properties, m.Body, most, encoding) })
+	}, brokerError)
+}
+
+// take gets up to count messages, or all there are when that is negative.
+func take(c *direct.Client, queue string, count int64, mode ackMode, show func(*direct.Message) content) (any, error) {
+	list, tags := []gotten{}, []uint64{}
+	for size := 0; (count < 0 || int64(len(list)) < count) && size < maxGetBytes; {
+		m, ok, err := c.Get(queue, mode.noAck)
+		if err != nil {
+			return nil, err
+		}
+		if !ok {
+			break
+		}
+		g := gotten{len(m.Body), m.Redelivered, m.Exchange, m.RoutingKey, m.Remaining, show(&m)}
+		size += len(g.Payload)
+		list, tags = append(list, g), append(tags, m.Tag)
+	}
+	if mode.reject { // at last, or the same message would come again and again
+		for _, tag := range tags {
+			if err := c.Reject(tag, mode.requeue); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return list, nil
+}
+
+// contentOf says a message in JSON, with at most so much of its payload: as text, if it is
+// some and that is allowed.
+func contentOf(properties, payload []byte, most int64, encoding string) content {
+	if int64(len(payload)) > most {
+		payload = payload[:most]
+	}
+	c := content{Properties: showProperties(properties), Payload: string(payload), Encoding: "string"}
+	if encoding != "auto" || !utf8.Valid(payload) {
+		c.Payload, c.Encoding = base64.StdEncoding.EncodeToString(payload), "base64"
+	}
+	return c
+}
+
+// showProperties are those that a message has; where there are none RabbitMQ says [].
+func showProperties(raw []byte) any {
+	p, err := wire.ParseAcceptedProperties(raw)
+	if err != nil {
+		return []any{} // cannot be: they were checked when it was published
+	}
+	shown := map[string]any{}
+	for flag, property := range map[wire.PropertyFlags]struct {
+		name  string
+		value any
+	}{
+		wire.HasContentType: {"content_type", p.ContentType}, wire.HasContentEncoding: {"content_encoding", p.ContentEncoding},
+		wire.HasHeaders: {"headers", message.JSONTable(p.Headers)}, wire.HasDeliveryMode: {"delivery_mode", p.DeliveryMode}, wire.HasPriority: {"priority", p.Priority},
+		wire.HasCorrelationID: {"correlation_id", p.CorrelationID}, wire.HasReplyTo: {"reply_to", p.ReplyTo}, wire.HasExpiration: {"expiration", p.Expiration},
+		wire.HasMessageID: {"message_id", p.MessageID}, wire.HasTimestamp: {"timestamp", p.Timestamp.Unix()}, wire.HasType: {"type", p.Type},
+		wire.HasUserID: {"user_id", p.UserID}, wire.HasAppID: {"app_id", p.AppID}, wire.HasClusterID: {"cluster_id", p.ClusterID},
+	} {
+		if p.Present&flag != 0 {
+			shown[property.name] = property.value
+		}
+	}
+	if len(shown) == 0 {
+		return []any{}
+	}
+	return shown
+}
+
+func (s *Client) publishMessage(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	f, err := api.Body(r, "routing_key", "properties", "payload", "payload_encoding")
+	if err != nil {
+		return err
+	}
+	m := direct.Message{Exchange: p["exchange"]}
+	if m.Exchange == "amq.default" {
+		m.Exchange = ""
+	}
+	var ok bool
+	m.RoutingKey, ok = f.OptionalString("routing_key")
+	if !ok || len(m.RoutingKey) > math.MaxUint8 {
+		return api.BadRequest("routing_key must be a string of at most 255 bytes")
+	}
+	if m.Body, err = payloadOf(f); err != nil {
+		return err
+	}
+	if m.Properties, err = readProperties(f["properties"]); err != nil {
+		return err
+	}
+	return s.withChannel(w, r, p["vhost"], func(c *direct.Client) (any, error) {
+		routed, err := c.Publish(&m)
+		return map[string]bool{"routed": routed}, err
+	}, publishError)
+}
+
+// payloadOf is the payload that a request publishes; where it cannot be read it answers the request.
+func payloadOf(f spec.Object) (payload []byte, err error) {
+	text, ok := f["payload"].(string)
+	if !ok {
+		return nil, api.BadRequest("payload_not_string")
+	}
+	switch f["payload_encoding"] {
+	case "string":
+		return []byte(text), nil
+	case "base64":
+		payload, err := base64.StdEncoding.DecodeString(text)
+		if err != nil {
+			return nil, api.BadField("not_base64", text)
+		}
+		return payload, nil
+	}
+	return nil, api.BadField("unsupported_encoding", fmt.Sprint(f["payload_encoding"]))
+}
+
+// readProperties makes a message's properties of a JSON object; where it cannot it answers the request.
+func readProperties(v any) (raw []byte, err error) {
+	object, ok := v.(map[string]any)
+	if list, empty := v.([]any); !ok && v != nil && !(empty && len(list) == 0) {
+		return nil, api.BadRequest("properties must be an object")
+	}
+	var p wire.Properties
+	for _, text := range []struct {
+		name string
+		flag wire.PropertyFlags
+		to   *string
+	}{
+		{"content_type", wire.HasContentType, &p.ContentType}, {"content_encoding", wire.HasContentEncoding, &p.ContentEncoding},
+		{"correlation_id", wire.HasCorrelationID, &p.CorrelationID}, {"reply_to", wire.HasReplyTo, &p.ReplyTo}, {"expiration", wire.HasExpiration, &p.Expiration},
+		{"message_id", wire.HasMessageID, &p.MessageID}, {"type", wire.HasType, &p.Type}, {"user_id", wire.HasUserID, &p.UserID},
+		{"app_id", wire.HasAppID, &p.AppID}, {"cluster_id", wire.HasClusterID, &p.ClusterID},
+	} {
+		if value, there := object[text.name]; there {
+			if *text.to, ok = value.(string); !ok {
+				return nil, api.BadField("not_string", text.name)
+			}
+			p.Present |= text.flag
+		}
+	}
+	for _, number := range []struct {
+		name string
+		flag wire.PropertyFlags
+		most int64
+		to   func(int64)
+	}{
+		{"delivery_mode", wire.HasDeliveryMode, math.MaxUint8, func(n int64) { p.DeliveryMode = uint8(n) }},
+		{"priority", wire.HasPriority, math.MaxUint8, func(n int64) { p.Priority = uint8(n) }},
+		{"timestamp", wire.HasTimestamp, math.MaxInt64, func(n int64) { p.Timestamp = time.Unix(n, 0) }},
+	} {
+		if value, there := object[number.name]; there {
+			n, ok := value.(int64)
+			if !ok || n < 0 || n > number.most {
+				return nil, api.BadField("not_int", number.name)
+			}
+			number.to(n)
+			p.Present |= number.flag
+		}
+	}
+	if headers, there := object["headers"]; there {
+		if list, is := headers.([]any); is && len(list) == 0 {
+			headers = map[string]any{} // what PHP makes of an empty one
+		}
+		if p.Headers, ok = headers.(map[string]any); !ok {
+			return nil, api.BadRequest("headers must be an object")
+		}
+		p.Present |= wire.HasHeaders
+	}
+	raw, err = p.Append(nil)
+	if err != nil {
+		return nil, api.BadRequest(err.Error())
+	}
+	return raw, nil
+}

@@ -1,0 +1,248 @@
+// Package mqtt serves the MQTT state of the cluster.
+package mqtt
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"net/http"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/broker/topicfilter"
+)
+
+// API serves retained messages and MQTT sessions.
+type API struct {
+	Defs       api.Catalog
+	Audit      *auditlog.Log
+	Store      mqttstate.Store
+	Exchange   string
+	RoutingKey func(topic string) string
+	Now        func() time.Time
+}
+
+// Routes returns the route table.
+func (s *API) Routes() []api.Route {
+	if s.Store == nil {
+		return nil
+	}
+	return []api.Route{
+		{
+			Match: "GET /api/warren/mqtt/retained/{vhost}", Tag: api.Management, VHost: api.VHostAccess,
+			Handler: s.listRetained, Query: api.Listing + "topic_filter", Response: []retainedJSON{},
+		},
+		{
+			Match: "GET /api/warren/mqtt/retained/{vhost}/{topic}", Tag: api.Management, VHost: api.VHostAccess,
+			Handler: s.getRetained, Query: "columns", Response: retainedJSON{},
+		},
+		{Match: "DELETE /api/warren/mqtt/retained/{vhost}/{topic}", Tag: api.Management, VHost: api.VHostAccess, Handler: s.deleteRetained},
+		{
+			Match: "GET /api/warren/mqtt/sessions/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
+			Handler: api.ListOf(s.mqttSessions), Query: api.Listing, Response: []mqttSessionJSON{},
+		},
+		{
+			Match: "DELETE /api/warren/mqtt/sessions/{vhost}/{client_id}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
+			Handler: s.deleteMQTTSession,
+		},
+	}
+}
+
+const (
+	// RetainedPreviewBytes is how much of each payload a list of retained messages shows.
+	RetainedPreviewBytes = 256
+	// SessionsPerLock is how many sessions are copied under one lock of the store.
+	SessionsPerLock = 1024
+)
+
+// retainedJSON is a retained message. Times are in Unix milliseconds.
+type retainedJSON struct {
+	VHost        string `json:"vhost"`
+	Topic        string `json:"topic"`
+	QoS          int    `json:"qos"`
+	ClientID     string `json:"client_id"`
+	PublishedAt  int64  `json:"published_at"`
+	ExpiresAt    int64  `json:"expires_at,omitempty"`
+	PayloadBytes int    `json:"payload_bytes"`
+	Payload      string `json:"payload"`
+	Encoding     string `json:"payload_encoding"`
+}
+
+// Names returns the fields that the name parameter searches.
+func (m *retainedJSON) Names() []string { return []string{m.Topic} }
+
+// mqttSessionJSON is a session that has a record in the cluster. Times are in Unix milliseconds.
+type mqttSessionJSON struct {
+	VHost          string   `json:"vhost"`
+	ClientID       string   `json:"client_id"`
+	Queue          string   `json:"queue"`
+	Connected      bool     `json:"connected"`
+	Node           string   `json:"node,omitempty"`
+	User           string   `json:"user,omitempty"` // only for callers who may see the user's connections
+	ExpiryInterval int64    `json:"expiry_interval"`
+	DisconnectedAt int64    `json:"disconnected_at,omitempty"`
+	ExpiresAt      int64    `json:"expires_at,omitempty"`
+	HasWill        bool     `json:"has_will"`
+	AwaitingPubrel int      `json:"awaiting_pubrel"`
+	AwaitingComp   int      `json:"awaiting_pubcomp"`
+	Shared         []string `json:"shared_subscriptions"`
+}
+
+// Names returns the fields that the name parameter searches.
+func (m *mqttSessionJSON) Names() []string { return []string{m.ClientID} }
+
+// checkTopic checks the virtual host, the caller's permission on the MQTT exchange, and the topic if the path has one.
+// If it returns false, it has responded.
+func (s *API) checkTopic(r *http.Request, p api.Params, a auth.Access) error {
+	if !s.Defs.HasVHost(p["vhost"]) {
+		return api.ErrMissing
+	}
+	topic, named := p["topic"]
+	if err := topicfilter.ValidateTopic(topic); named && err != nil {
+		return api.BadRequest(err.Error())
+	}
+	exchange := s.mqttExchange(p)
+	return api.CheckInVHost(r, exchange.VHost, func(id *auth.Identity) error {
+		if err := id.CheckAccess(a, exchange); err != nil || !named {
+			return err
+		}
+		return id.CheckTopicAccess(a, exchange, s.RoutingKey(topic))
+	})
+}
+
+func (s *API) mqttExchange(p api.Params) auth.Resource {
+	return auth.Resource{VHost: p["vhost"], Name: s.Exchange, Exchange: true}
+}
+
+func (s *API) listRetained(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	filter := r.URL.Query().Get("topic_filter")
+	if err := topicfilter.ValidateFilter(filter); filter != "" && err != nil {
+		return api.BadRequest(err.Error())
+	}
+	if err := s.checkTopic(r, p, auth.Read); err != nil {
+		return err
+	}
+	c, exchange := api.CallerOf(r.Context()), s.mqttExchange(p)
+	unrestricted := c.Operator || c.Identity.AnyTopic(exchange)
+	list := []retainedJSON{}
+	for m := range mqttstate.MatchRetained(s.Store, p["vhost"], filter, s.Now()) {
+		if err := r.Context().Err(); err != nil { // a check may be a request to an authorization server
+			return err
+		}
+		if unrestricted || c.Identity.CheckTopicAccess(auth.Read, exchange, s.RoutingKey(m.Topic)) == nil {
+			list = append(list, showRetained(p["vhost"], m, RetainedPreviewBytes))
+		}
+	}
+	return api.ReplyList(w, r, list)
+}
+
+func (s *API) getRetained(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if err := s.checkTopic(r, p, auth.Read); err != nil {
+		return err
+	}
+	for m := range mqttstate.MatchRetained(s.Store, p["vhost"], p["topic"], s.Now()) {
+		return api.ReplyOne(w, r, showRetained(p["vhost"], m, len(m.Payload)))
+	}
+	return api.ErrMissing
+}
+
+func showRetained(vhost string, m *mqttstate.Retained, payloadBytes int) retainedJSON {
+	j := retainedJSON{
+		VHost: vhost, Topic: m.Topic, QoS: int(m.QoS), ClientID: m.ClientID,
+		PublishedAt: m.Stored.UnixMilli(), ExpiresAt: api.Milliseconds(m.ExpiresAt()), PayloadBytes: len(m.Payload),
+	}
+	payload := m.Payload
+	if len(payload) > payloadBytes {
+		payload = api.WholeCharacters(payload[:payloadBytes])
+	}
+	j.Payload, j.Encoding = string(payload), "string"
+	if !utf8.Valid(payload) {
+		j.Payload, j.Encoding = base64.StdEncoding.EncodeToString(payload), "base64"
+	}
+	return j
+}
+
+func (s *API) deleteRetained(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if err := s.checkTopic(r, p, auth.Write); err != nil {
+		return err
+	}
+	if err := s.remove(r, mqttstate.Retain{VHost: p["vhost"], Message: mqttstate.Message{Topic: p["topic"]}}); err != nil {
+		return err
+	}
+	s.Audit.Record(r, "retained_message.deleted", "vhost", p["vhost"], "topic", p["topic"])
+	return api.Done(w, false)
+}
+
+// remove applies a command and reports whether it removed something. If not, it has responded.
+func (s *API) remove(r *http.Request, c mqttstate.Command) error {
+	switch result, err := s.Store.Apply(r.Context(), c); {
+	case result.Removed && err == nil:
+		return nil
+	case err == nil, errors.Is(err, mqttstate.ErrNoVHost), errors.Is(err, mqttstate.ErrUnsupported):
+		return api.ErrMissing
+	case errors.Is(err, mqttstate.ErrUnavailable):
+		return api.Unavailable(err)
+	default:
+		return err
+	}
+}
+
+func (s *API) mqttSessions(ctx context.Context, p api.Params) []mqttSessionJSON {
+	list := []mqttSessionJSON{}
+	for from, more := (mqttstate.Key{VHost: p["vhost"]}), true; more; {
+		more = false
+		limit := len(list) + SessionsPerLock
+		s.Store.Read(func(state *mqttstate.State) {
+			for session := range state.Sessions(from) {
+				if len(list) == limit {
+					from, more = session.Key, true
+					return
+				}
+				list = append(list, showMQTTSession(session, api.CallerOf(ctx)))
+			}
+		})
+	}
+	return list
+}
+
+func showMQTTSession(s *mqttstate.Session, c *api.Caller) mqttSessionJSON {
+	j := mqttSessionJSON{
+		VHost: s.VHost, ClientID: s.ClientID, Queue: mqttstate.QueueName(s.ClientID), Connected: s.Connected(), Node: s.Owner.Process.Node,
+		ExpiryInterval: int64(s.Expiry), DisconnectedAt: api.Milliseconds(s.Disconnected), ExpiresAt: api.Milliseconds(s.ExpiresAt()),
+		HasWill: s.Will != nil, AwaitingPubrel: len(s.Inbound), AwaitingComp: len(s.Released), Shared: []string{},
+	}
+	if i := strings.LastIndexByte(j.Node, '@'); i >= 0 { // a ServerID is the node name, "@" and a suffix
+		j.Node = j.Node[:i]
+	}
+	if c.CanSeeUser(s.User) {
+		j.User = s.User
+	}
+	for _, share := range s.Shares {
+		j.Shared = append(j.Shared, "$share/"+share.Name+"/"+share.Filter)
+	}
+	return j
+}
+
+// deleteMQTTSession needs the same permission as deleting the session's queue.
+func (s *API) deleteMQTTSession(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	key := mqttstate.Key{VHost: p["vhost"], ClientID: p["client_id"]}
+	if err := api.CheckAccess(r, auth.Configure, auth.Resource{VHost: key.VHost, Name: mqttstate.QueueName(key.ClientID)}); err != nil {
+		return err
+	}
+	// Remove would also delete a queue that has no session, and the response would be 404.
+	var exists bool
+	s.Store.Read(func(state *mqttstate.State) { exists = state.Has(key) })
+	if !exists {
+		return api.ErrMissing
+	}
+	if err := s.remove(r, mqttstate.Remove{Key: key}); err != nil {
+		return err
+	}
+	s.Audit.Record(r, "mqtt_session.deleted", "vhost", key.VHost, "client_id", key.ClientID)
+	return api.Done(w, false)
+}

@@ -1,0 +1,146 @@
+package parameters
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Globals serves the global parameters and the cluster name.
+type Globals struct {
+	Defs        api.Catalog
+	Audit       *auditlog.Log
+	ClusterID   func() string
+	DefaultTags map[string]string
+	DefaultName string
+}
+
+// Routes returns the route table.
+func (s *Globals) Routes() []api.Route {
+	return []api.Route{
+		{Match: "GET /api/cluster-name", Tag: api.Management, Handler: s.getClusterName, Response: map[string]string{}},
+		{Match: "PUT /api/cluster-name", Tag: api.Administrator, Handler: s.putClusterName, Body: "name:string!"},
+		{Match: "GET /api/global-parameters", Tag: api.Policymaker, Handler: api.ListOf(s.globals), Query: api.Listing, Response: []GlobalJSON{}},
+		{Match: "GET /api/global-parameters/{name}", Tag: api.Policymaker, Handler: s.getGlobal, Response: GlobalJSON{}},
+		{Match: "PUT /api/global-parameters/{name}", Tag: api.Policymaker, Handler: s.putGlobal, Body: "value:any!"},
+		{Match: "DELETE /api/global-parameters/{name}", Tag: api.Policymaker, Handler: s.deleteGlobal},
+	}
+}
+
+// GlobalJSON is one of the whole cluster.
+type GlobalJSON struct {
+	Name  string `json:"name"`
+	Value any    `json:"value"`
+}
+
+// globals are the parameters of the cluster: its name and its id are always among them.
+func (s *Globals) globals(context.Context, api.Params) []GlobalJSON {
+	list := []GlobalJSON{}
+	s.Defs.View(func(t *topology.Topology) {
+		for _, p := range t.Parameters() {
+			if p.VHost == "" {
+				list = append(list, GlobalJSON{p.Name, p.Value})
+			}
+		}
+	})
+	for name, value := range map[string]string{clusterName: s.DefaultName, clusterID: s.ClusterID()} {
+		if !slices.ContainsFunc(list, func(g GlobalJSON) bool { return g.Name == name }) {
+			list = append(list, GlobalJSON{name, value})
+		}
+	}
+	slices.SortFunc(list, func(a, b GlobalJSON) int { return cmp.Compare(a.Name, b.Name) })
+	return list
+}
+
+func (s *Globals) findGlobal(name string) (found GlobalJSON, ok bool) {
+	for _, g := range s.globals(context.Background(), nil) {
+		if g.Name == name {
+			return g, true
+		}
+	}
+	return GlobalJSON{}, false
+}
+
+func (s *Globals) getGlobal(w http.ResponseWriter, _ *http.Request, p api.Params) error {
+	found, ok := s.findGlobal(p["name"])
+	return api.ReplyFound(w, found, ok)
+}
+
+func (s *Globals) putGlobal(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if err := checkReserved(r, p["name"], adminGlobals); err != nil {
+		return err
+	}
+	f, err := api.Body(r, "value")
+	if err != nil {
+		return err
+	}
+	_, known := s.findGlobal(p["name"])
+	if _, err := s.Audit.Apply(r, topology.SetParameter{Parameter: topology.Parameter{Name: p["name"], Value: f["value"]}}); err != nil {
+		return err
+	}
+	s.Audit.Record(r, "parameter.set", "component", "global", "name", p["name"])
+	return api.Done(w, !known)
+}
+
+func (s *Globals) deleteGlobal(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if err := checkReserved(r, p["name"], adminGlobals); err != nil {
+		return err
+	}
+	if _, ok := s.findGlobal(p["name"]); !ok {
+		return api.ErrMissing
+	}
+	_, err := s.Defs.Apply(r.Context(), topology.ClearParameter{Name: p["name"]})
+	return s.Audit.Finish(w, r, err, false, "parameter.cleared", "component", "global", "name", p["name"])
+}
+
+// ClusterName is what the cluster is called: as it was named last, or as it is configured.
+func (s *Globals) ClusterName() string {
+	g, _ := s.findGlobal(clusterName)
+	name, _ := g.Value.(string)
+	return name
+}
+
+// ClusterTags are those of the global parameter by which RabbitMQ keeps them, or as configured.
+func (s *Globals) ClusterTags() map[string]string {
+	g, known := s.findGlobal(clusterTags)
+	if !known {
+		return s.DefaultTags
+	}
+	tags := make(map[string]string)
+	switch told := g.Value.(type) {
+	case map[string]any:
+		for name, value := range told {
+			tags[name] = fmt.Sprint(value)
+		}
+	case []any: // pairs, which rabbitmqctl makes of a map when it exports definitions
+		for _, one := range told {
+			if pair, _ := one.([]any); len(pair) == 2 {
+				tags[fmt.Sprint(pair[0])] = fmt.Sprint(pair[1])
+			}
+		}
+	}
+	return tags
+}
+
+func (s *Globals) getClusterName(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
+	return api.Reply(w, map[string]string{"name": s.ClusterName()})
+}
+
+func (s *Globals) putClusterName(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+	f, err := api.Body(r, "name")
+	if err != nil {
+		return err
+	}
+	name, ok := f["name"].(string)
+	if !ok {
+		return api.BadRequest(f.NotString("name"))
+	}
+	_, err = s.Defs.Apply(r.Context(), topology.SetParameter{Parameter: topology.Parameter{Name: clusterName, Value: name}})
+	return s.Audit.Finish(w, r, err, false, "parameter.set", "component", "global", "name", clusterName, "value", name)
+}

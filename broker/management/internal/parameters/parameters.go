@@ -1,0 +1,205 @@
+// Package parameters serves policies, runtime parameters and global parameters.
+package parameters
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/federation"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/shovel"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Runtime serves the runtime parameters of virtual hosts.
+type Runtime struct {
+	Defs  api.Catalog
+	Audit *auditlog.Log
+}
+
+// Routes returns the route table.
+func (s *Runtime) Routes() []api.Route {
+	return []api.Route{
+		{
+			Match: "GET /api/parameters /api/parameters/{component} /api/parameters/{component}/{vhost}",
+			Tag:   api.Policymaker, VHost: api.VHostAccess, MustExist: true,
+			Handler: api.ListOf(s.parameters), Query: api.Listing, Response: []ParameterJSON{},
+		},
+		{
+			Match: "GET /api/parameters/{component}/{vhost}/{name}", Tag: api.Policymaker, VHost: api.VHostAccess,
+			Handler: s.Get, Response: ParameterJSON{},
+		},
+		{
+			Match: "PUT /api/parameters/{component}/{vhost}/{name}", Tag: api.Policymaker, VHost: api.VHostAccess,
+			Handler: s.putParameter, Body: "value:any!",
+		},
+		{Match: "DELETE /api/parameters/{component}/{vhost}/{name}", Tag: api.Policymaker, VHost: api.VHostAccess, Handler: s.Delete},
+	}
+}
+
+// ParameterJSON is a runtime parameter of a vhost.
+type ParameterJSON struct {
+	Value     any    `json:"value"`
+	VHost     string `json:"vhost,omitempty"`
+	Component string `json:"component"`
+	Name      string `json:"name"`
+}
+
+const (
+	clusterName = "cluster_name"
+	clusterTags = "cluster_tags"
+	clusterID   = "internal_cluster_id"
+)
+
+// ParametersOf are all parameters of a vhost, in RabbitMQ's sense.
+func ParametersOf(t *topology.Topology, vhost string) (list []ParameterJSON) {
+	for _, x := range t.Policies(vhost, true) {
+		j := ShowPolicy(vhost, x)
+		list = append(list, ParameterJSON{map[string]any{
+			"pattern": j.Pattern, "definition": j.Definition, "priority": j.Priority, "apply-to": string(j.ApplyTo),
+		}, vhost, spec.OperatorPolicyComponent, x.Name})
+	}
+	for _, p := range t.Parameters() {
+		if p.VHost == vhost {
+			list = append(list, ParameterJSON{p.Value, vhost, p.Component, p.Name})
+		}
+	}
+	if limits := t.Limits(vhost); len(limits) > 0 {
+		value := make(map[string]any, len(limits))
+		for name, n := range limits {
+			value[name] = n
+		}
+		list = append(list, ParameterJSON{value, vhost, spec.VHostLimitsComponent, "limits"})
+	}
+	return list
+}
+
+func (s *Runtime) parameters(ctx context.Context, p api.Params) []ParameterJSON {
+	list := []ParameterJSON{}
+	vhosts := s.Defs.Visible(ctx, p)
+	s.Defs.View(func(t *topology.Topology) {
+		for _, vhost := range vhosts {
+			for _, x := range ParametersOf(t, vhost) {
+				if component, one := p["component"]; !one || component == x.Component {
+					list = append(list, x)
+				}
+			}
+		}
+	})
+	return list
+}
+
+func (s *Runtime) Find(p api.Params) (found ParameterJSON, ok bool) {
+	s.Defs.View(func(t *topology.Topology) {
+		list := ParametersOf(t, p["vhost"])
+		i := slices.IndexFunc(list, func(x ParameterJSON) bool { return x.Component == p["component"] && x.Name == p["name"] })
+		if i >= 0 {
+			found, ok = list[i], true
+		}
+	})
+	return found, ok
+}
+
+func (s *Runtime) Get(w http.ResponseWriter, _ *http.Request, p api.Params) error {
+	found, ok := s.Find(p)
+	return api.ReplyFound(w, found, ok)
+}
+
+func (s *Runtime) putParameter(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	f, err := s.Defs.BodyIn(r, p, "value")
+	if err != nil {
+		return err
+	}
+	if err := checkReserved(r, p["component"], adminComponents); err != nil {
+		return err
+	}
+	x := topology.Parameter{VHost: p["vhost"], Component: p["component"], Name: p["name"], Value: f["value"]}
+	c, reason := spec.ParameterCommand(x)
+	reason = cmp.Or(reason, s.checkShovelAccess(api.CallerOf(r.Context()), x), checkUpstreamAccess(api.CallerOf(r.Context()), x))
+	if reason != "" {
+		return api.BadRequest(reason)
+	}
+	_, known := s.Find(p)
+	if _, err := s.Audit.Apply(r, c); err != nil {
+		return err
+	}
+	s.Audit.Record(r, "parameter.set", "vhost", p["vhost"], "component", p["component"], "name", p["name"]) // its value may hold a password
+	warnings := spec.ParameterWarnings(x)
+	s.Defs.View(func(t *topology.Topology) { warnings = append(warnings, spec.LinkWarnings(t, x)...) })
+	s.Audit.WarnCaller(w, fmt.Sprintf("%s parameter %q in vhost %q", x.Component, x.Name, x.VHost), warnings)
+	return api.Done(w, !known)
+}
+
+// administrators are the components, and administrative the parameters of the cluster, that bind policymakers, or are not theirs.
+var (
+	adminComponents = []string{spec.OperatorPolicyComponent, spec.VHostLimitsComponent}
+	adminGlobals    = []string{clusterName, clusterTags, clusterID, "imported_definition_hash_value"}
+)
+
+// checkReserved tells whether the caller may change something of that name; if not, it answers the request.
+func checkReserved(r *http.Request, name string, reserved []string) error {
+	c := api.CallerOf(r.Context())
+	if !slices.Contains(reserved, name) || c.IsAdministrator() {
+		return nil
+	}
+	return api.Refuse(c, "Not administrator user")
+}
+
+func (s *Runtime) Delete(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if err := checkReserved(r, p["component"], adminComponents); err != nil {
+		return err
+	}
+	if _, ok := s.Find(p); !ok {
+		return api.ErrMissing
+	}
+	var c topology.Command = topology.ClearParameter{VHost: p["vhost"], Component: p["component"], Name: p["name"]}
+	switch p["component"] {
+	case spec.OperatorPolicyComponent:
+		c = topology.ClearPolicy{VHost: p["vhost"], Operator: true, Name: p["name"]}
+	case spec.VHostLimitsComponent:
+		c = topology.SetVHostLimits{VHost: p["vhost"]}
+	}
+	_, err := s.Defs.Apply(r.Context(), c)
+	return s.Audit.Finish(w, r, err, false, "parameter.cleared", "vhost", p["vhost"], "component", p["component"], "name", p["name"])
+}
+
+// checkShovelAccess returns why the caller may not set a parameter, or "". A URI without a host needs no
+// credentials, so the caller must have access to its virtual host.
+func (s *Runtime) checkShovelAccess(c *api.Caller, x topology.Parameter) (reason string) {
+	if x.Component != topology.ShovelComponent || c.Operator {
+		return ""
+	}
+	d, err := shovel.Parse(x.Name, x.Value)
+	if err != nil {
+		return err.Error()
+	}
+	for _, vhost := range d.LocalVHosts() {
+		if !s.Defs.HasVHost(vhost) || !c.CanAccess(vhost) {
+			return fmt.Sprintf("Validation failed\n\nuser %q may not connect to vhost %q\n", c.Name(), vhost)
+		}
+	}
+	return ""
+}
+
+// checkUpstreamAccess returns why the caller may not set a parameter, or "". A URI without a host needs no
+// credentials, so the caller must have access to its virtual host.
+func checkUpstreamAccess(c *api.Caller, x topology.Parameter) (reason string) {
+	if x.Component != federation.UpstreamComponent || c.Operator {
+		return ""
+	}
+	u, err := federation.ParseUpstream(x.Name, x.Value)
+	if err != nil {
+		return err.Error()
+	}
+	for _, uri := range u.URIs {
+		if vhost := uri.WithDefaultVHost(x.VHost).VHost(); uri.Local() && vhost != x.VHost && !c.CanAccess(vhost) {
+			return fmt.Sprintf("Validation failed\n\nuser %q may not connect to vhost %q\n", c.Name(), vhost)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,128 @@
+package parameters
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/management/audit"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/management/spec"
+	"github.com/warrenmq/warren/broker/policy"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Policies serves either policies or operator policies.
+type Policies struct {
+	Defs     api.Catalog
+	Audit    *auditlog.Log
+	Operator bool
+	Closed   string // see api.Route.Closed
+}
+
+// Routes returns the route table.
+func (s *Policies) Routes() []api.Route {
+	path, tag := "/api/policies", api.Policymaker
+	if s.Operator {
+		path, tag = "/api/operator-policies", api.Administrator
+	}
+	one := path + "/{vhost}/{name}"
+	return []api.Route{
+		{
+			Match: "GET " + path + " " + path + "/{vhost}", Tag: api.Management, VHost: api.VHostAccess, MustExist: true,
+			Handler: api.ListOf(s.all), Query: api.Listing, Response: []PolicyJSON{},
+		},
+		{Match: "GET " + one, Tag: tag, VHost: api.VHostAccess, Closed: s.Closed, Handler: s.get, Response: PolicyJSON{}},
+		{
+			Match: "PUT " + one, Tag: tag, VHost: api.VHostAccess, Closed: s.Closed,
+			Handler: s.put, Body: "pattern:string! definition:object! priority:integer apply-to:string",
+		},
+		{Match: "DELETE " + one, Tag: tag, VHost: api.VHostAccess, Closed: s.Closed, Handler: s.del},
+	}
+}
+
+type PolicyJSON struct {
+	VHost      string         `json:"vhost,omitempty"`
+	Name       string         `json:"name"`
+	Pattern    string         `json:"pattern"`
+	ApplyTo    policy.ApplyTo `json:"apply-to"`
+	Definition map[string]any `json:"definition"`
+	Priority   int64          `json:"priority"`
+}
+
+func ShowPolicy(vhost string, p *policy.Policy) PolicyJSON {
+	j := PolicyJSON{vhost, p.Name, p.Pattern, p.ApplyTo, p.Definition, p.Priority}
+	if j.ApplyTo == "" {
+		j.ApplyTo = policy.All
+	}
+	if j.Definition == nil {
+		j.Definition = map[string]any{}
+	}
+	return j
+}
+
+func (s *Policies) all(ctx context.Context, p api.Params) []PolicyJSON {
+	list := []PolicyJSON{}
+	vhosts := s.Defs.Visible(ctx, p)
+	s.Defs.View(func(t *topology.Topology) {
+		for _, vhost := range vhosts {
+			for _, x := range t.Policies(vhost, s.Operator) {
+				list = append(list, ShowPolicy(vhost, x))
+			}
+		}
+	})
+	slices.SortStableFunc(list, func(a, b PolicyJSON) int { return cmp.Compare(a.Priority, b.Priority) })
+	return list
+}
+
+func (s *Policies) one(p api.Params) (j PolicyJSON, ok bool) {
+	s.Defs.View(func(t *topology.Topology) {
+		if x := t.Policy(p["vhost"], s.Operator, p["name"]); x != nil {
+			j, ok = ShowPolicy(p["vhost"], x), true
+		}
+	})
+	return j, ok
+}
+
+func (s *Policies) get(w http.ResponseWriter, _ *http.Request, p api.Params) error {
+	j, ok := s.one(p)
+	return api.ReplyFound(w, j, ok)
+}
+
+func (s *Policies) put(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	f, err := s.Defs.BodyIn(r, p, "pattern", "definition")
+	if err != nil {
+		return err
+	}
+	x, reason := spec.Policy(p["name"], f)
+	if reason == "" {
+		if err := policy.Check(&x, s.Operator); err != nil {
+			reason = err.Error()
+		}
+	}
+	if reason != "" {
+		return api.BadRequest(reason)
+	}
+	_, known := s.one(p)
+	if _, err := s.Audit.Apply(r, topology.SetPolicy{VHost: p["vhost"], Operator: s.Operator, Policy: x}); err != nil {
+		return err
+	}
+	warnings := spec.PolicyWarnings(x.Definition)
+	s.Defs.View(func(t *topology.Topology) {
+		warnings = append(warnings, spec.UpstreamWarnings(t, p["vhost"], x.Definition)...)
+	})
+	s.Audit.WarnCaller(w, fmt.Sprintf("policy %q in vhost %q", x.Name, p["vhost"]), warnings)
+	s.Audit.Record(r, audit.PolicyKind(s.Operator)+".set", audit.PolicyAttrs(p["vhost"], &x)...)
+	return api.Done(w, !known)
+}
+
+func (s *Policies) del(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if _, ok := s.one(p); !ok {
+		return api.ErrMissing
+	}
+	_, err := s.Defs.Apply(r.Context(), topology.ClearPolicy{VHost: p["vhost"], Operator: s.Operator, Name: p["name"]})
+	return s.Audit.Finish(w, r, err, false, audit.PolicyKind(s.Operator)+".cleared", "vhost", p["vhost"], "name", p["name"])
+}

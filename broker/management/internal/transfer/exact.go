@@ -1,0 +1,116 @@
+package transfer
+
+import (
+	"cmp"
+	"reflect"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/warrenmq/warren/broker/management/definitions"
+)
+
+// exactDefinitions is a definitions file with the state that RabbitMQ's format cannot express. Its lists replace the
+// embedded ones. docs/operate/definitions.md describes the additional fields.
+type exactDefinitions struct {
+	DefinitionsJSON
+	// Exact marks the format. Its lists are never imported, but a restore must know what it affects.
+	Exact struct {
+		Queues   []any `json:"exclusive_queues,omitempty"`
+		Bindings []any `json:"exclusive_bindings,omitempty"`
+	} `json:"exact"`
+	Users            []any `json:"users,omitzero"`
+	VHosts           []any `json:"vhosts,omitzero"`
+	Permissions      []any `json:"permissions,omitzero"`
+	TopicPermissions []any `json:"topic_permissions,omitzero"`
+	Parameters       []any `json:"parameters"`
+	GlobalParameters []any `json:"global_parameters,omitzero"`
+	Policies         []any `json:"policies"`
+	Queues           []any `json:"queues"`
+	Exchanges        []any `json:"exchanges"`
+	Bindings         []any `json:"bindings"`
+}
+
+type exactArguments struct {
+	Typed  map[string]any `json:"typed_arguments,omitempty"`
+	Legacy bool           `json:"legacy_arguments,omitempty"`
+}
+
+func (q queueDefinition) exact() any {
+	return struct {
+		queueDefinition
+		exactArguments
+		Paused     bool   `json:"paused,omitempty"`
+		DeclaredBy string `json:"declared_by"`
+	}{q, exactArguments{definitions.TypedArguments(q.stored.Arguments), q.stored.HasLegacyArguments()}, q.stored.Paused, q.stored.User}
+}
+
+func (x exchangeDefinition) exact() any {
+	return struct {
+		exchangeDefinition
+		exactArguments
+	}{x, exactArguments{definitions.TypedArguments(x.stored.Arguments), x.stored.HasLegacyArguments()}}
+}
+
+func (b bindingDefinition) exact() any {
+	return struct {
+		bindingDefinition
+		exactArguments
+	}{b, exactArguments{Typed: definitions.TypedArguments(b.stored.Arguments)}}
+}
+
+// Exact converts an export. It needs no lock, because the topology never changes a stored value.
+func (d DefinitionsJSON) Exact() exactDefinitions {
+	bindings := slices.Clone(d.Bindings)
+	slices.SortStableFunc(bindings, func(a, b bindingDefinition) int {
+		if a.orderGroup == b.orderGroup && a.orderGroup != "" {
+			return cmp.Compare(a.stored.Serial, b.stored.Serial)
+		}
+		return cmp.Compare(a.orderGroup, b.orderGroup)
+	})
+	e := exactDefinitions{
+		DefinitionsJSON: d, Users: exactList(d.Users), VHosts: exactList(d.VHosts),
+		Permissions: exactList(d.Permissions), TopicPermissions: exactList(d.TopicPermissions),
+		Parameters: exactList(&d.Parameters), GlobalParameters: exactList(d.GlobalParameters), Policies: exactList(&d.Policies),
+		Queues: exactList(&d.Queues), Exchanges: exactList(&d.Exchanges), Bindings: exactList(&bindings),
+	}
+	e.Exact.Queues, e.Exact.Bindings = exactList(&d.exclusiveQueues), exactList(&d.exclusiveBindings)
+	return e
+}
+
+func exactList[T any](list *[]T) []any {
+	if list == nil {
+		return nil
+	}
+	entries := make([]any, len(*list))
+	var fields []reflect.StructField
+	for i, entry := range *list {
+		entries[i] = entry
+		if extended, ok := entries[i].(interface{ exact() any }); ok {
+			entries[i] = extended.exact()
+		}
+		if fields == nil {
+			fields = slices.DeleteFunc(reflect.VisibleFields(reflect.TypeOf(entries[i])), func(f reflect.StructField) bool { return f.Anonymous || !f.IsExported() })
+		}
+		entries[i] = withEscapedNames(entries[i], fields)
+	}
+	return entries
+}
+
+// withEscapedNames applies definitions.EscapeNames to a struct with the given fields, if it needs that.
+func withEscapedNames(entry any, fields []reflect.StructField) any {
+	v := reflect.ValueOf(entry)
+	if !slices.ContainsFunc(fields, func(f reflect.StructField) bool {
+		return f.Type.Kind() == reflect.String && !utf8.ValidString(v.FieldByIndex(f.Index).String())
+	}) {
+		return entry
+	}
+	object := make(map[string]any)
+	for _, f := range fields {
+		name, optional := strings.CutSuffix(f.Tag.Get("json"), ",omitempty")
+		if value := v.FieldByIndex(f.Index); !optional || !value.IsZero() {
+			object[name] = value.Interface()
+		}
+	}
+	return definitions.EscapeNames(object)
+}

@@ -1,0 +1,247 @@
+// Package transfer serves the export and import of definitions, and the restore of backups.
+package transfer
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"mime"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/management/definitions"
+	"github.com/warrenmq/warren/broker/management/internal/accounts"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/bindings"
+	"github.com/warrenmq/warren/broker/management/internal/parameters"
+	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/topology"
+)
+
+// Export exports definitions.
+type Export struct {
+	Defs            api.Catalog
+	Version         string
+	RabbitMQVersion string
+	Users           *accounts.Users
+	Permissions     *accounts.Permissions
+	Globals         *parameters.Globals
+}
+
+// Routes returns the route table.
+func (s *Export) Routes() []api.Route {
+	return []api.Route{
+		{
+			Match: "GET /api/definitions /api/definitions/{vhost} /api/all-configuration", Tag: api.Administrator, VHost: api.VHostAccess,
+			Handler: s.exportDefinitions, Query: "download exact", Response: DefinitionsJSON{},
+		},
+	}
+}
+
+// DefinitionsJSON is RabbitMQ's file of definitions, of a cluster or of one vhost:
+// what is a nil pointer here is not in the other.
+type DefinitionsJSON struct {
+	RabbitVersion   string `json:"rabbit_version"`
+	RabbitMQVersion string `json:"rabbitmq_version"`
+	ProductName     string `json:"product_name"`
+	ProductVersion  string `json:"product_version"`
+	Format          string `json:"rabbitmq_definition_format"`
+	ClusterName     string `json:"original_cluster_name,omitempty"`
+	VHost           string `json:"original_vhost_name,omitempty"`
+	Explanation     string `json:"explanation"`
+	*vhostAbout
+	Users            *[]accounts.UserJSON            `json:"users,omitempty"`
+	VHosts           *[]vhostDefinition              `json:"vhosts,omitempty"`
+	Permissions      *[]accounts.PermissionJSON      `json:"permissions,omitempty"`
+	TopicPermissions *[]accounts.TopicPermissionJSON `json:"topic_permissions,omitempty"`
+	Parameters       []parameterDefinition           `json:"parameters"`
+	GlobalParameters *[]parameters.GlobalJSON        `json:"global_parameters,omitempty"`
+	Policies         []parameters.PolicyJSON         `json:"policies"`
+	Queues           []queueDefinition               `json:"queues"`
+	Exchanges        []exchangeDefinition            `json:"exchanges"`
+	Bindings         []bindingDefinition             `json:"bindings"`
+
+	// Only an exact export shows these.
+	exclusiveQueues   []queueDefinition
+	exclusiveBindings []bindingDefinition
+}
+
+type vhostDefinition struct {
+	Name string   `json:"name"`
+	Tags []string `json:"tags"`
+	vhostAbout
+}
+
+// vhostAbout is what a file says of a vhost itself.
+type vhostAbout struct {
+	Description string         `json:"description"`
+	Metadata    map[string]any `json:"metadata"`
+	// Limits stand among the parameters, too.
+	Limits map[string]int64 `json:"limits"`
+}
+
+type parameterDefinition struct {
+	parameters.ParameterJSON
+	// Paused marks a shovel or federation upstream. RabbitMQ ignores it.
+	Paused bool `json:"paused,omitempty"`
+}
+
+type queueDefinition struct {
+	Name       string         `json:"name"`
+	VHost      string         `json:"vhost,omitempty"`
+	Type       string         `json:"type"`
+	Durable    bool           `json:"durable"`
+	AutoDelete bool           `json:"auto_delete"`
+	Arguments  map[string]any `json:"arguments"`
+
+	stored *topology.Queue
+}
+
+type exchangeDefinition struct {
+	Name       string         `json:"name"`
+	VHost      string         `json:"vhost,omitempty"`
+	Type       string         `json:"type"`
+	Durable    bool           `json:"durable"`
+	AutoDelete bool           `json:"auto_delete"`
+	Internal   bool           `json:"internal"`
+	Arguments  map[string]any `json:"arguments"`
+
+	stored *topology.Exchange
+}
+
+type bindingDefinition struct {
+	Source          string         `json:"source"`
+	VHost           string         `json:"vhost,omitempty"`
+	Destination     string         `json:"destination"`
+	DestinationType string         `json:"destination_type"`
+	RoutingKey      string         `json:"routing_key"`
+	Arguments       map[string]any `json:"arguments"`
+
+	stored     *topology.Binding
+	orderGroup string
+}
+
+// exportDefinitions answers with the definitions of the cluster, or of the vhost that
+// the path names.
+func (s *Export) exportDefinitions(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	vhost, one := p["vhost"]
+	if one && !s.Defs.HasVHost(vhost) {
+		return api.BadRequest("vhost_not_found")
+	}
+	values, exact := r.URL.Query()["exact"]
+	if exact && !slices.Equal(values, []string{"true"}) {
+		return api.BadRequest(`the only supported value of exact is "true"`)
+	}
+	if name := r.URL.Query().Get("download"); name != "" {
+		w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
+	}
+	var d DefinitionsJSON
+	if one {
+		d = s.emptyDefinitions()
+		d.Format, d.VHost, d.Explanation = "single_virtual_host", vhost, fmt.Sprintf("Definitions of virtual host '%s'", vhost)
+		s.Defs.View(func(t *topology.Topology) {
+			if v := t.VHost(vhost); v != nil { // it may have gone since
+				d.vhostAbout = new(defineVHost(t, v).vhostAbout)
+				d.add(t, vhost, "")
+			}
+		})
+	} else {
+		d = s.ClusterDefinitions(r.Context(), func(*topology.Topology) {})
+	}
+	if exact {
+		return api.Reply(w, d.Exact())
+	}
+	return api.Reply(w, d)
+}
+
+func (s *Export) emptyDefinitions() DefinitionsJSON {
+	return DefinitionsJSON{
+		RabbitVersion: s.RabbitMQVersion, RabbitMQVersion: s.RabbitMQVersion, ProductName: "Warren", ProductVersion: s.Version,
+		Parameters: []parameterDefinition{}, Policies: []parameters.PolicyJSON{}, Queues: []queueDefinition{}, Exchanges: []exchangeDefinition{}, Bindings: []bindingDefinition{},
+	}
+}
+
+// ClusterDefinitions exports all definitions. It calls inspect with the version of the topology that it exports.
+func (s *Export) ClusterDefinitions(ctx context.Context, inspect func(*topology.Topology)) DefinitionsJSON {
+	d := s.emptyDefinitions()
+	d.Format, d.ClusterName = "cluster", s.Globals.ClusterName()
+	d.Explanation = fmt.Sprintf("Definitions of cluster '%s'", d.ClusterName)
+	s.exportAccess(ctx, &d)
+	s.Defs.View(func(t *topology.Topology) {
+		vhosts, globals := []vhostDefinition{}, []parameters.GlobalJSON{}
+		for _, name := range t.VHosts() {
+			vhosts = append(vhosts, defineVHost(t, t.VHost(name)))
+			d.add(t, name, name)
+		}
+		for _, x := range t.Parameters() {
+			if x.VHost == "" {
+				globals = append(globals, parameters.GlobalJSON{Name: x.Name, Value: x.Value})
+			}
+		}
+		d.VHosts, d.GlobalParameters = &vhosts, &globals
+		inspect(t)
+	})
+	return d
+}
+
+func (s *Export) exportAccess(ctx context.Context, d *DefinitionsJSON) {
+	users := s.Users.List(ctx, nil)
+	permissions, topics := s.Permissions.List(ctx, nil), s.Permissions.ListTopic(ctx, nil)
+	d.Users, d.Permissions, d.TopicPermissions = &users, &permissions, &topics
+}
+
+func defineVHost(t *topology.Topology, v *topology.VHost) vhostDefinition {
+	d := vhostDefinition{
+		Name: v.Name, Tags: append([]string{}, v.Tags...),
+		vhostAbout: vhostAbout{
+			Description: v.Description, Limits: maps.Clone(t.Limits(v.Name)),
+			Metadata: map[string]any{"description": v.Description, "tags": append([]string{}, v.Tags...)},
+		},
+	}
+	if d.Limits == nil {
+		d.Limits = map[string]int64{}
+	}
+	if v.DefaultQueueType != "" {
+		d.Metadata["default_queue_type"] = v.DefaultQueueType
+	}
+	if v.Protected {
+		d.Metadata["protected_from_deletion"] = true
+	}
+	return d
+}
+
+// add puts in what is in a vhost; exportedName is its name in a cluster export, and "" in an export of
+// the vhost alone. What belongs to the broker or to a connection is left out.
+func (d *DefinitionsJSON) add(t *topology.Topology, vhost, exportedName string) {
+	for _, x := range parameters.ParametersOf(t, vhost) {
+		link, _ := t.Link(vhost, x.Component, x.Name)
+		x.VHost = exportedName
+		d.Parameters = append(d.Parameters, parameterDefinition{x, link.Pause != topology.NotPaused && t.RequireLinks() == nil})
+	}
+	for _, x := range t.Policies(vhost, false) {
+		d.Policies = append(d.Policies, parameters.ShowPolicy(exportedName, x))
+	}
+	for _, q := range t.Queues(vhost) {
+		list := &d.Queues
+		if q.Exclusive {
+			list = &d.exclusiveQueues
+		}
+		if !topology.IsReplyQueue(q.Name) {
+			*list = append(*list, queueDefinition{q.Name, exportedName, q.Type(), q.Durable, q.AutoDelete, message.JSONTable(q.Arguments), q})
+		}
+	}
+	for _, x := range t.Exchanges(vhost) {
+		if x.Name != "" && !strings.HasPrefix(x.Name, "amq.") {
+			d.Exchanges = append(d.Exchanges, exchangeDefinition{x.Name, exportedName, x.Type, x.Durable, x.AutoDelete, x.Internal, message.JSONTable(x.Arguments), x})
+		}
+	}
+	for _, b := range t.Bindings(vhost) {
+		list := &d.Bindings
+		if !b.ToExchange && t.Queue(vhost, b.Destination).Exclusive { // it has its two ends
+			list = &d.exclusiveBindings
+		}
+		j := bindings.Show(b)
+		*list = append(*list, bindingDefinition{j.Source, exportedName, j.Destination, j.DestinationType, j.RoutingKey, j.Arguments, b, definitions.OrderGroup(t, b)})
+	}
+}

@@ -1,0 +1,209 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"mime"
+	"mime/multipart"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/management/definitions"
+	"github.com/warrenmq/warren/broker/management/internal/accounts"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/management/spec"
+)
+
+// Import imports definitions.
+type Import struct {
+	Defs         api.Catalog
+	Audit        *auditlog.Log
+	Access       accounts.Store
+	Passwords    auth.PasswordRule
+	MaxBodyBytes int64
+	Logger       *slog.Logger
+}
+
+// Routes returns the route table.
+func (s *Import) Routes() []api.Route {
+	return []api.Route{
+		{
+			Match: "POST /api/definitions /api/all-configuration", Tag: api.Administrator,
+			Handler: s.importDefinitions, Query: importing,
+			Body: "users:array vhosts:array permissions:array topic_permissions:array global_parameters:array " + definitionsBody,
+		},
+		{
+			Match: "POST /api/definitions/{vhost}", Tag: api.Administrator, VHost: api.VHostAccess,
+			Handler: s.importDefinitions, Query: importing, Body: definitionsBody,
+		},
+	}
+}
+
+const (
+	// importTime bounds an import, with its upload.
+	importTime = 10 * time.Minute
+	// maxLocalImportBytes limits a definitions file that arrives on the control socket.
+	maxLocalImportBytes = 256 << 20
+	// MaxWarningBytes limits the Warning headers of a response. Proxies often allow 4 KiB for all headers.
+	MaxWarningBytes = 2 << 10
+)
+
+// importDefinitions takes definitions as a body of JSON, or as the part "file" of a form.
+func (s *Import) importDefinitions(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if vhost, one := p["vhost"]; one && !s.Defs.HasVHost(vhost) {
+		return api.NotFound("vhost_not_found")
+	}
+	links, pauseLinks := r.URL.Query()["links"]
+	if pauseLinks && !slices.Equal(links, []string{"paused"}) {
+		return api.BadRequest(`the only supported value of links is "paused"`)
+	}
+	named, serverNamed := r.URL.Query()["server_named"]
+	if serverNamed && !slices.Equal(named, []string{"true"}) {
+		return api.BadRequest(`the only supported value of server_named is "true"`)
+	}
+	until := time.Now().Add(importTime)
+	connection := http.NewResponseController(w)
+	if err := errors.Join(connection.SetReadDeadline(until), connection.SetWriteDeadline(until)); err != nil && !errors.Is(err, http.ErrNotSupported) {
+		return err
+	}
+	// It goes on if the client gives up: half an import is no better than a whole one.
+	ctx, cancel := context.WithDeadline(context.WithoutCancel(r.Context()), until)
+	defer cancel()
+	file, redirect, err := upload(r.Body, r.Header.Get("Content-Type"))
+	if err != nil {
+		return api.BadRequest(err.Error())
+	}
+	report, err := s.As(ctx, api.CallerOf(ctx), definitions.Config{VHost: p["vhost"], PauseLinks: pauseLinks, ServerNamed: serverNamed}, file)
+	incomplete, isIncomplete := errors.AsType[*definitions.ImportError](err)
+	_, unreadable := errors.AsType[spec.InvalidError](err)
+	switch {
+	case isIncomplete:
+		return &api.Error{Status: http.StatusBadRequest, Body: importProblem{api.Problem{Error: "bad_request", Reason: incomplete.Error()}, incomplete.ImportReport}}
+	case unreadable:
+		return api.BadRequest(err.Error())
+	case err != nil:
+		return err
+	case redirect != "":
+		addImportWarnings(w, &report)
+		w.Header().Set("Location", redirect)
+		w.WriteHeader(http.StatusSeeOther)
+		return nil
+	case report.SkippedCount > 0, r.Header.Get("Prefer") == "return=representation":
+		return api.Reply(w, report)
+	default:
+		addImportWarnings(w, &report)
+		return api.Done(w, false)
+	}
+}
+
+// importProblem is the response to an import in which some entries failed.
+type importProblem struct {
+	api.Problem
+	definitions.ImportReport
+}
+
+// addImportWarnings adds a report to a response that has no body.
+func addImportWarnings(w http.ResponseWriter, r *definitions.ImportReport) {
+	size := 0
+	for n, note := range slices.Concat(r.Skipped, r.Warnings) {
+		size += len(strconv.QuoteToASCII(note.String()))
+		if size > MaxWarningBytes {
+			api.AddWarning(w, fmt.Sprintf("%d more warning(s) are in the node's log", r.SkippedCount+r.WarningCount-n))
+			return
+		}
+		api.AddWarning(w, note.String())
+	}
+}
+
+// Limit returns the maximum size of a definitions file from the caller of r.
+func (s *Import) Limit(r *http.Request) int64 {
+	if api.CallerOf(r.Context()).Operator {
+		return max(s.MaxBodyBytes, maxLocalImportBytes)
+	}
+	return s.MaxBodyBytes
+}
+
+// As imports a file on behalf of a caller, and audits the import. cfg holds only the options.
+func (s *Import) As(ctx context.Context, c *api.Caller, cfg definitions.Config, file []byte) (definitions.ImportReport, error) {
+	changes := s.Audit.BeginImport(c)
+	cfg.Topology, cfg.Users, cfg.Passwords = s.Defs.Definitions, s.Access, s.Passwords
+	cfg.Logger, cfg.Audit, cfg.User = s.Logger, changes.Add, c.User()
+	report, err := definitions.Import(ctx, cfg, file)
+	changes.Flush()
+	attrs := []any{"vhost", cfg.VHost}
+	for _, category := range api.SortedKeys(report.Entries) {
+		attrs = append(attrs, category, report.Entries[category])
+	}
+	if report.Unchanged > 0 {
+		attrs = append(attrs, "unchanged", report.Unchanged, "left_as_they_are", report.Unchanged) // the second name is deprecated
+	}
+	if report.SkippedCount > 0 {
+		attrs = append(attrs, "skipped", report.SkippedCount)
+	}
+	if incomplete, ok := errors.AsType[*definitions.ImportError](err); ok { // each failure has its own log line
+		attrs = append(attrs, "error", incomplete.Summary())
+	} else if err != nil {
+		attrs = append(attrs, "error", err)
+	}
+	s.Audit.RecordAs(c, "definitions.import", attrs...)
+	return report, err
+}
+
+var (
+	errTooLarge = errors.New("Exceeded HTTP request body size limit") //lint:ignore ST1005 it is RabbitMQ's text
+	errNoFile   = errors.New("the multipart form has no part named file")
+)
+
+// upload reads a file of definitions, and where a browser goes from there.
+func upload(body io.Reader, contentType string) (file []byte, redirect string, err error) {
+	kind, options, err := mime.ParseMediaType(contentType)
+	if err != nil || kind != "multipart/form-data" {
+		file, err = io.ReadAll(body)
+		return file, "", tooLarge(err)
+	}
+	parts := multipart.NewReader(body, options["boundary"])
+	for {
+		part, err := parts.NextPart()
+		switch {
+		case errors.Is(err, io.EOF) && file == nil:
+			return nil, "", errNoFile
+		case errors.Is(err, io.EOF):
+			return file, redirect, nil
+		case err != nil:
+			return nil, "", tooLarge(err)
+		}
+		content, err := io.ReadAll(part)
+		if err != nil {
+			return nil, "", tooLarge(err)
+		}
+		switch part.FormName() {
+		case "file":
+			file = content
+		case "redirect":
+			if to, err := url.Parse(string(content)); err == nil && to.Scheme == "" && to.Host == "" { // back to where the form is, and nowhere else
+				redirect = to.String()
+			}
+		}
+	}
+}
+
+func tooLarge(err error) error {
+	if _, is := errors.AsType[*http.MaxBytesError](err); is {
+		return errTooLarge
+	}
+	return err
+}
+
+// The query parameters of an import, and the fields that every definitions file may have.
+const (
+	importing       = "links server_named"
+	definitionsBody = "exchanges:array policies:array parameters:array queues:array bindings:array"
+)

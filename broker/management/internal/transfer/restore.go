@@ -1,0 +1,156 @@
+package transfer
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/warrenmq/warren/broker/backup"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/restore"
+)
+
+// Restore restores the messages of a backup.
+type Restore struct {
+	Defs     api.Catalog
+	Audit    *auditlog.Log
+	Restore  *restore.Service
+	Timeout  time.Duration
+	Importer *Import
+}
+
+// Routes returns the route table.
+func (s *Restore) Routes() []api.Route {
+	return []api.Route{
+		{
+			Match: "POST /api/warren/restore/check", Tag: api.Administrator,
+			Handler: s.restoreStep(s.checkRestore), Selects: true, Response: restore.Report{},
+		},
+		{
+			Match: "POST /api/warren/restore/delete", Tag: api.Administrator,
+			Handler: s.restoreStep(s.deleteForRestore), Selects: true, Response: restore.Report{},
+		},
+		{
+			Match: "POST /api/warren/restore/begin", Tag: api.Administrator,
+			Handler: s.restoreStep(s.beginRestore), Selects: true, Response: restore.Report{},
+		},
+		{Match: "POST " + RestoreMessagesPath, Tag: api.Administrator, Handler: s.restoreMessages, Query: "overwrite", Response: restore.Report{}},
+	}
+}
+
+const (
+	// RestoreMessagesPath takes a body of any size, for any length of time.
+	RestoreMessagesPath = "/api/warren/restore/messages"
+	// restoreIdleTime is how long that body may pause.
+	restoreIdleTime = time.Minute
+)
+
+// restoreStep serves an operation that takes a list of queues.
+func (s *Restore) restoreStep(step func(*http.Request, restore.Request) (restore.Report, error)) api.Handler {
+	return func(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+		var request restore.Request
+		decoder := json.NewDecoder(r.Body)
+		decoder.DisallowUnknownFields()
+		if err := decoder.Decode(&request); err != nil {
+			return api.BadRequest(restore.ErrInvalid.Error() + ": " + err.Error())
+		}
+		if err := s.awaitDefinitions(r); err != nil {
+			return err
+		}
+		report, err := step(r, request)
+		return replyRestore(w, report, err)
+	}
+}
+
+// awaitDefinitions makes this node's definitions current. If it cannot, it responds to the request.
+func (s *Restore) awaitDefinitions(r *http.Request) error {
+	if s.Restore == nil {
+		return api.ErrMissing
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), s.Timeout)
+	defer cancel()
+	return s.Defs.Current(ctx)
+}
+
+func (s *Restore) checkRestore(r *http.Request, request restore.Request) (restore.Report, error) {
+	report, err := s.Restore.Check(r.Context(), request)
+	report.MaxImportBytes = s.Importer.Limit(r)
+	return report, err
+}
+
+func (s *Restore) deleteForRestore(r *http.Request, request restore.Request) (restore.Report, error) {
+	return s.Restore.Delete(r.Context(), request, func(n restore.Name) {
+		if n.Exchange {
+			s.Audit.Record(r, "exchange.deleted", "vhost", n.VHost, "exchange", n.Name)
+		} else {
+			s.Audit.Record(r, "queue.deleted", "vhost", n.VHost, "queue", n.Name)
+		}
+	})
+}
+
+func (s *Restore) beginRestore(r *http.Request, request restore.Request) (restore.Report, error) {
+	report, err := s.Restore.Begin(r.Context(), request)
+	if len(report.Queues) > 0 {
+		s.Audit.Record(r, "restore.begin", "queues", len(report.Queues))
+	}
+	return report, err
+}
+
+// restoreMessages loads the backup in the request's body.
+func (s *Restore) restoreMessages(w http.ResponseWriter, r *http.Request, _ api.Params) error {
+	if err := s.awaitDefinitions(r); err != nil {
+		return err
+	}
+	connection := http.NewResponseController(w)
+	if err := connection.SetWriteDeadline(time.Time{}); err != nil && !errors.Is(err, http.ErrNotSupported) {
+		return err
+	}
+	overwrite := r.URL.Query().Get("overwrite") == "true"
+	report, err := s.Restore.Load(r.Context(), idleLimitedBody{r.Body, connection}, overwrite)
+	var queues, messages uint64
+	for _, q := range report.Queues {
+		if q.State == restore.Complete {
+			queues, messages = queues+1, messages+q.Loaded
+		}
+	}
+	attrs := []any{"queues", queues, "messages", messages, "retained", report.Retained.Restored, "sessions", report.Sessions.Restored, "overwrite", overwrite}
+	if err != nil {
+		attrs = append(attrs, "error", err)
+	}
+	s.Audit.Record(r, "restore.load", attrs...)
+	return replyRestore(w, report, err)
+}
+
+func replyRestore(w http.ResponseWriter, report restore.Report, err error) error {
+	_, badFile := errors.AsType[*backup.Error](err)
+	switch {
+	case err == nil:
+		return api.Reply(w, report)
+	case badFile, errors.Is(err, restore.ErrInvalid):
+		return api.BadRequest(err.Error())
+	default:
+		return err
+	}
+}
+
+// idleLimitedBody limits the time of each read, instead of the time for the whole body.
+type idleLimitedBody struct {
+	body       io.Reader
+	connection *http.ResponseController
+}
+
+func (b idleLimitedBody) Read(p []byte) (int, error) {
+	if err := b.connection.SetReadDeadline(time.Now().Add(restoreIdleTime)); err != nil && !errors.Is(err, http.ErrNotSupported) {
+		return 0, err
+	}
+	n, err := b.body.Read(p)
+	// A deadline that passes between reads would cancel the request while it waits for the cluster.
+	if clearErr := b.connection.SetReadDeadline(time.Time{}); err == nil && !errors.Is(clearErr, http.ErrNotSupported) {
+		err = clearErr
+	}
+	return n, err
+}

@@ -1,0 +1,131 @@
+package management
+
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/broker/management/internal/accounts"
+	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/management/internal/auditlog"
+	"github.com/warrenmq/warren/broker/management/internal/bindings"
+	"github.com/warrenmq/warren/broker/management/internal/features"
+	"github.com/warrenmq/warren/broker/management/internal/links"
+	"github.com/warrenmq/warren/broker/management/internal/messages"
+	"github.com/warrenmq/warren/broker/management/internal/mqtt"
+	"github.com/warrenmq/warren/broker/management/internal/parameters"
+	"github.com/warrenmq/warren/broker/management/internal/transfer"
+	"github.com/warrenmq/warren/broker/management/internal/watch"
+	"github.com/warrenmq/warren/broker/management/nodequery"
+)
+
+// wire creates each resource with its dependencies, and registers its routes.
+func (s *Server) wire() error {
+	cfg := &s.cfg
+	defs := api.Catalog{Definitions: cfg.Definitions}
+	peers := nodequery.Client{Broadcast: cfg.Clients.AskAll, Logger: cfg.Logger}
+	rules := cfg.Core
+	rules.Definitions, rules.ReviseQueues, rules.CallTimeout, rules.Logger = cfg.Definitions, cfg.ReviseQueues, cfg.Timeout, cfg.Logger
+
+	s.gate = &api.Gate{
+		Defs: defs, MetadataLoaded: func() bool { return cfg.Health().MetadataReady },
+		LoginPassword: cfg.Authenticator.LoginPassword, Penalty: cfg.Penalty,
+		TokensOnly: cfg.Restrictions.Passwords, Counters: cfg.Attempts, FindUser: cfg.Access.User,
+		ResolveNode: func(name string) string { return resolveNode(cfg.Nodes.Names(), name) },
+		Logger:      cfg.Logger,
+	}
+	s.audit = &auditlog.Log{
+		Defs: defs, Peers: peers, Nodes: cfg.Nodes, Logger: cfg.Logger,
+		ClientLogger: cfg.Logger.With("category", "definitions"),
+	}
+	operations := &auditlog.Operations{Defs: defs, Audit: s.audit, QueueAdmin: cfg.Queues, Core: rules}
+	clients := &clientAPI{defs: defs, audit: s.audit, peers: peers, closeConnection: cfg.Clients.CloseConnection}
+	users := &accounts.Users{Defs: defs, Audit: s.audit, Access: cfg.Access, Passwords: cfg.Passwords, Disconnect: clients.closeOfUser}
+	permissions := &accounts.Permissions{Defs: defs, Audit: s.audit, Access: cfg.Access}
+	s.attempts = &accounts.Attempts{Audit: s.audit, Peers: peers, Nodes: cfg.Nodes, Counters: cfg.Attempts, Logger: cfg.Logger}
+	params := &parameters.Runtime{Defs: defs, Audit: s.audit}
+	globals := &parameters.Globals{
+		Defs: defs, Audit: s.audit, ClusterID: cfg.Nodes.ClusterID, DefaultTags: cfg.ClusterTags,
+		DefaultName: cfg.ClusterName,
+	}
+	s.links = &links.API{Defs: defs, Audit: s.audit, Peers: peers, Workers: cfg.Workers, Params: params}
+	exporter := &transfer.Export{
+		Defs: defs, Version: cfg.Version, RabbitMQVersion: cfg.RabbitMQVersion, Users: users,
+		Permissions: permissions, Globals: globals,
+	}
+	s.importer = &transfer.Import{
+		Defs: defs, Audit: s.audit, Access: cfg.Access, Passwords: cfg.Passwords,
+		MaxBodyBytes: cfg.MaxBodyBytes, Logger: cfg.Logger,
+	}
+	s.queues = &queueAPI{
+		defs: defs, audit: s.audit, peers: peers, placeOf: cfg.Queues.Place, timeout: cfg.Timeout,
+		operations: operations, clients: clients,
+	}
+	s.nodeAPI = &nodeAPI{audit: s.audit, peers: peers, nodes: cfg.Nodes, observer: cfg.Observer, local: cfg.Local, settings: cfg.Settings}
+	s.queueGroups = &groupAPI{defs: defs, audit: s.audit, peers: peers, nodes: cfg.Nodes, replicas: cfg.Replicas, health: cfg.Health}
+	s.rebalancer = &rebalanceAPI{
+		defs: defs, audit: s.audit, peers: peers, nodes: cfg.Nodes, replicas: cfg.Replicas,
+		balancer: cfg.Balancer, local: cfg.Local, timeout: cfg.Timeout, queueGroups: s.queueGroups,
+	}
+	s.vhosts = &vhostAPI{
+		defs: defs, audit: s.audit, peers: peers, access: cfg.Access, nodes: cfg.Nodes,
+		firehose: cfg.Firehose, clients: clients,
+	}
+	s.stuck = &stuckAPI{defs: defs, peers: peers, nodes: cfg.Nodes, observer: cfg.Observer, local: cfg.Local, queueGroups: s.queueGroups}
+	s.login = &loginAPI{
+		loginPassword: cfg.Authenticator.LoginPassword, methods: cfg.Login,
+		tokensOnly: cfg.Restrictions.Passwords, sessionTimeout: cfg.SessionTimeout, gate: s.gate,
+	}
+
+	return s.gate.Register(slices.Concat(
+		s.audit.Routes(),
+		clients.routes(),
+		users.Routes(),
+		permissions.Routes(),
+		(&accounts.Limits{Defs: defs, Audit: s.audit, Access: cfg.Access, Quotas: cfg.Core.Quotas}).Routes(),
+		s.attempts.Routes(),
+		(&parameters.Policies{Defs: defs, Audit: s.audit}).Routes(),
+		(&parameters.Policies{Defs: defs, Audit: s.audit, Operator: true, Closed: cfg.Restrictions.operatorPolicies()}).Routes(),
+		params.Routes(),
+		globals.Routes(),
+		s.links.Routes(),
+		(&bindings.API{Defs: defs, Operations: operations}).Routes(),
+		(&messages.Client{Defs: defs, Dial: cfg.Dialer.Open}).Routes(),
+		(&messages.Browser{Defs: defs, Audit: s.audit, Store: cfg.Messages, Now: cfg.Core.Clock.Now}).Routes(),
+		(&mqtt.API{
+			Defs: defs, Audit: s.audit, Store: cfg.MQTT.Store, Exchange: cfg.MQTT.Exchange,
+			RoutingKey: cfg.MQTT.RoutingKey, Now: cfg.Core.Clock.Now,
+		}).Routes(),
+		exporter.Routes(),
+		s.importer.Routes(),
+		(&transfer.Restore{Defs: defs, Audit: s.audit, Restore: cfg.Restore, Timeout: cfg.Timeout, Importer: s.importer}).Routes(),
+		(&features.API{Defs: defs, RabbitMQVersion: cfg.RabbitMQVersion}).Routes(),
+		(&watch.API{Timeout: cfg.Timeout, Logger: cfg.Logger, Gate: s.gate}).Routes(),
+		(&backupAPI{
+			defs: defs, audit: s.audit, mqttStore: cfg.MQTT.Store, capture: cfg.Capture, cut: cfg.Cut,
+			restore: cfg.Restore, now: cfg.Core.Clock.Now, version: cfg.Version, timeout: cfg.Timeout,
+			exporter: exporter,
+		}).routes(),
+		s.queues.routes(),
+		(&exchangeAPI{defs: defs, peers: peers, operations: operations, queues: s.queues}).routes(),
+		s.nodeAPI.routes(),
+		s.queueGroups.routes(),
+		(&replicaAPI{
+			defs: defs, audit: s.audit, placeOf: cfg.Queues.Place, nodes: cfg.Nodes, replicas: cfg.Replicas,
+			closed: cfg.Restrictions.replicas(),
+		}).routes(),
+		s.rebalancer.routes(),
+		(&healthAPI{
+			defs: defs, placeOf: cfg.Queues.Place, nodes: cfg.Nodes, health: cfg.Health, nodeAPI: s.nodeAPI,
+			queueGroups: s.queueGroups,
+		}).routes(),
+		s.vhosts.routes(),
+		(&overviewAPI{
+			defs: defs, peers: peers, nodes: cfg.Nodes, observer: cfg.Observer,
+			operatorPoliciesClosed: cfg.Restrictions.OperatorPolicies, defaultQueueType: cfg.DefaultQueueType,
+			nodeTags: cfg.NodeTags, version: cfg.Version, rabbitMQVersion: cfg.RabbitMQVersion,
+			clients: clients, globals: globals, queues: s.queues, nodeAPI: s.nodeAPI,
+		}).routes(),
+		s.stuck.routes(),
+		s.login.routes(),
+		(&documentAPI{version: cfg.Version, gate: s.gate}).routes(),
+	))
+}
