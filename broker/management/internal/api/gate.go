@@ -100,6 +100,9 @@ func (s *Gate) serve(e *Endpoint, w http.ResponseWriter, r *http.Request, p Para
 	if e.MustExist && !s.Defs.Exists(p, s.FindUser) {
 		return ErrMissing
 	}
+	if vhost, named := p["vhost"]; named && e.VHost == VHostOrEmpty && !CallerOf(r.Context()).CanAccess(vhost) {
+		return ReplyList(w, r, []any{})
+	}
 	if node, named := p["node"]; named {
 		p["node"] = s.ResolveNode(node)
 	}

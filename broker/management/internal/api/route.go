@@ -63,6 +63,7 @@ type vhostCheck int
 const (
 	VHostAccess    vhostCheck = iota + 1 // the caller needs access to the virtual host
 	VHostOrMonitor                       // the caller needs access or the monitoring tag
+	VHostOrEmpty                         // a caller without access gets an empty list, as from RabbitMQ's list of shovels
 	AnyVHost                             // no check: the route shows nothing that its variant for all virtual hosts hides
 )
 
@@ -83,7 +84,7 @@ func (e *Endpoint) validate() error {
 // so that the response is 404.
 func (x *Route) refusal(defs Catalog, c *Caller, method string, p Params) string {
 	vhost, named := p["vhost"]
-	exempt := x.VHost == AnyVHost || (x.VHost == VHostOrMonitor && c.CanMonitor())
+	exempt := x.VHost == AnyVHost || x.VHost == VHostOrEmpty || (x.VHost == VHostOrMonitor && c.CanMonitor())
 	denied := named && !exempt && defs.HasVHost(vhost) && !c.CanAccess(vhost)
 	switch {
 	case x.Tag == Administrator && !c.IsAdministrator():

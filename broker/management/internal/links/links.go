@@ -29,7 +29,7 @@ type API struct {
 func (s *API) Routes() []api.Route {
 	return []api.Route{
 		{
-			Match: "GET /api/shovels /api/shovels/{vhost}", Tag: api.Monitoring, VHost: api.AnyVHost, MustExist: true,
+			Match: "GET /api/shovels /api/shovels/{vhost}", Tag: api.Monitoring, VHost: api.VHostOrEmpty, MustExist: true,
 			Handler: api.ListOf(s.shovels), Query: api.Listing, Response: []map[string]any{},
 		},
 		// RabbitMQ lets monitoring users call the next four routes, although they reveal passwords or change the
@@ -45,15 +45,15 @@ func (s *API) Routes() []api.Route {
 			Handler: s.restartFederationLink,
 		},
 		{
-			Match: "GET /api/warren/links /api/warren/links/{vhost}", Tag: api.Monitoring, VHost: api.AnyVHost, MustExist: true,
+			Match: "GET /api/warren/links /api/warren/links/{vhost}", Tag: api.Monitoring, VHost: api.VHostOrEmpty, MustExist: true,
 			Handler: api.ListOf(s.links), Query: api.Listing, Response: []linkJSON{},
 		},
 		{
-			Match: "GET /api/federation-links /api/federation-links/{vhost}", Tag: api.Monitoring, VHost: api.AnyVHost,
+			Match: "GET /api/federation-links /api/federation-links/{vhost}", Tag: api.Monitoring, VHost: api.VHostOrEmpty,
 			Handler: s.listFederationLinks, Query: api.Listing, Response: []federationLinkJSON{},
 		},
 		{
-			Match: "GET /api/federation-links/state/down /api/federation-links/{vhost}/state/down", Tag: api.Monitoring, VHost: api.AnyVHost,
+			Match: "GET /api/federation-links/state/down /api/federation-links/{vhost}/state/down", Tag: api.Monitoring, VHost: api.VHostOrEmpty,
 			Handler: s.listDownFederationLinks, Query: api.Listing, Response: []federationLinkJSON{},
 		},
 		{Match: "DELETE /api/warren/links/{vhost}/{kind}/{name}/restart", Tag: api.Policymaker, VHost: api.VHostAccess, Handler: s.restartLink},
@@ -100,10 +100,7 @@ var pausedBy = map[topology.Pause]string{
 
 // links lists the shovels and federation links, and the upstreams that have no link.
 func (s *API) links(ctx context.Context, p api.Params) []linkJSON {
-	vhosts := []string{p["vhost"]}
-	if _, one := p["vhost"]; !one {
-		vhosts = s.Defs.VHosts(api.CallerOf(ctx).CanSeeVHost)
-	}
+	vhosts := s.Defs.Visible(ctx, p)
 	list := []linkJSON{}
 	type upstream struct{ vhost, name string }
 	linked := make(map[upstream]bool)
