@@ -26,7 +26,7 @@ const (
 
 // adminCommandResult is a node's response to an admin command.
 type adminCommandResult struct {
-	Refusal string `json:"refusal"` // "": it is done
+	Refusal string `json:"refusal"` // empty on success
 }
 
 // adminCommand returns a handler that runs an admin command on the node in the path, whichever node received the
@@ -49,7 +49,7 @@ func (s *nodeAPI) adminCommand(o Order, valued bool) api.Handler {
 			value = texts[0]
 			attrs = append(attrs, "value", value)
 		}
-		s.audit.Record(r, string(o), attrs...) // first: it may be done although nobody hears of that
+		s.audit.Record(r, string(o), attrs...) // first, because the command may take effect without a response
 		refusal, err := s.sendAdminCommand(r.Context(), p["node"], o, value)
 		switch {
 		case err != nil:
@@ -67,7 +67,8 @@ func (s *nodeAPI) sendAdminCommand(ctx context.Context, node string, o Order, va
 	if node == s.nodes.Self() {
 		return s.runAdminCommand(o, value).Refusal, nil
 	}
-	for _, a := range nodequery.Collect[adminCommandResult](ctx, s.peers, nodequery.Request{Kind: nodequery.AdminCommand, Name: node, Command: string(o), Value: value}) {
+	request := nodequery.Request{Kind: nodequery.AdminCommand, Name: node, Command: string(o), Value: value}
+	for _, a := range nodequery.Collect[adminCommandResult](ctx, s.peers, request) {
 		return a.Refusal, nil
 	}
 	return "", errors.New("node " + node + " is not responding")
@@ -80,7 +81,7 @@ func (s *nodeAPI) runAdminCommand(o Order, value string) (a adminCommandResult) 
 	return a
 }
 
-// status is what this node knows of itself, the meta group and all queue groups.
+// status serves this node's view of itself, the meta group and all queue groups.
 func (s *nodeAPI) status(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
 	return api.Reply(w, s.local.Status())
 }

@@ -31,7 +31,7 @@ func TestAttemptsToLogInAreCounted(t *testing.T) {
 		{"GET /api/auth/attempts/n1/source", 200, `[{"remote_address":"10.0.0.1","username":"bob","protocol":"amqp091","auth_attempts":1,"auth_attempts_failed":0,"auth_attempts_succeeded":1},` +
 			`{"remote_address":"192.0.2.1","username":"anna","protocol":"http","auth_attempts":4,"auth_attempts_failed":2,"auth_attempts_succeeded":2}]`},
 		{"GET /api/auth/attempts/nobody", 404, objectNotFound},
-		{"GET /api/auth/attempts/n2", 200, `"not_available"`}, // it does not answer
+		{"GET /api/auth/attempts/n2", 200, `"not_available"`}, // n2 does not respond
 		{"DELETE /api/auth/attempts/nobody", 404, objectNotFound},
 		{"DELETE /api/auth/attempts/n1/source", 204, ""},
 		{"GET /api/auth/attempts/n1", 200, "[]"},
@@ -39,7 +39,7 @@ func TestAttemptsToLogInAreCounted(t *testing.T) {
 	})
 }
 
-// Who guesses waits; who says nothing, or may too little, does not.
+// A wrong password is delayed. Missing credentials and insufficient permissions are not.
 func TestOnlyAFailedLoginHasAPenalty(t *testing.T) {
 	w := newWorld(t)
 	w.health.MetadataReady = true
@@ -59,7 +59,7 @@ func TestOnlyAFailedLoginHasAPenalty(t *testing.T) {
 	}
 }
 
-// What a node of another version may ask about changes nothing.
+// An unknown query from a node of another version changes nothing.
 func TestOnlyTheWishForItLetsCountingBeginAnew(t *testing.T) {
 	w := newWorld(t)
 	w.server.cfg.Attempts.Count("http", nil, "anna", true)

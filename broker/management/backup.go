@@ -89,7 +89,8 @@ func (scope backupScope) check(c backupContents) error {
 	case scope.vhost != "" && len(c.vhosts) == 0:
 		return &topology.Error{Kind: topology.ErrNotFound, Text: fmt.Sprintf("virtual host %q does not exist", scope.vhost)}
 	case scope.queue != "" && len(c.omitted) > 0:
-		return &topology.Error{Kind: topology.ErrPreconditionFailed, Text: fmt.Sprintf("queue %q cannot be backed up because it is %s", scope.queue, c.omitted[0].Reason)}
+		return &topology.Error{Kind: topology.ErrPreconditionFailed,
+			Text: fmt.Sprintf("queue %q cannot be backed up because it is %s", scope.queue, c.omitted[0].Reason)}
 	case scope.queue != "" && len(c.queues) == 0:
 		return &topology.Error{Kind: topology.ErrNotFound, Text: fmt.Sprintf("queue %q does not exist in virtual host %q", scope.queue, scope.vhost)}
 	}

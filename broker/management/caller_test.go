@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// as sends a request with a user's password, which is its name; "" sends none.
+// as sends a request as a user whose password equals its name. An empty user sends no credentials.
 func (w *world) as(user, request string) *httptest.ResponseRecorder {
 	w.t.Helper()
 	method, rest, _ := strings.Cut(request, " ")
@@ -26,7 +26,7 @@ func (w *world) as(user, request string) *httptest.ResponseRecorder {
 	return rec
 }
 
-// form posts one and returns the answer's body.
+// form posts a form and returns the response body.
 func (w *world) form(path, values string) string {
 	r := httptest.NewRequest(http.MethodPost, path, strings.NewReader(values))
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
@@ -57,8 +57,8 @@ func TestWhoDoesNotSayWhoItIsIsRefused(t *testing.T) {
 		{"no tag", "none", "GET /api/overview", 401, "", `{"error":"not_authorised","reason":"Not management user"}`},
 		{"another right", "m", "GET /api/users", 401, "", `{"error":"not_authorised","reason":"Not administrator user"}`},
 		{"the right one", "m", "GET /api/vhosts", 200, "", `[]`},
-		{"options are told to all", "", "OPTIONS /api/users", 200, "", ""},
-		{"what is nowhere", "", "GET /api/nothing", 404, "", objectNotFound},
+		{"OPTIONS needs no login", "", "OPTIONS /api/users", 200, "", ""},
+		{"unknown path", "", "GET /api/nothing", 404, "", objectNotFound},
 	} {
 		got := w.as(c.user, c.request)
 		if got.Code != c.code || got.Body.String() != c.body || got.Header().Get("WWW-Authenticate") != c.realm {
@@ -67,7 +67,7 @@ func TestWhoDoesNotSayWhoItIsIsRefused(t *testing.T) {
 	}
 }
 
-// A user whom a starting node does not know yet may be there in a moment.
+// A starting node may not have loaded the user yet.
 func TestNobodyIsRefusedBeforeTheUsersAreKnown(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("m", "management")
@@ -82,7 +82,7 @@ func TestNobodyIsRefusedBeforeTheUsersAreKnown(t *testing.T) {
 	}
 }
 
-// What RabbitMQ answers to a guest from elsewhere, which only hears it if it knows the password.
+// As in RabbitMQ, a remote guest learns of the loopback restriction only with the correct password.
 func TestAGuestFromElsewhereIsToldWhyItIsRefused(t *testing.T) {
 	w := newWorld(t)
 	w.health.MetadataReady = true

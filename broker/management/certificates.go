@@ -14,14 +14,14 @@ import (
 	"github.com/warrenmq/warren/broker/tlsfiles"
 )
 
-// units are what the time of a check for certificates is counted in.
+// units are the time units of the certificate expiration check.
 var units = map[string]time.Duration{
 	"days": day, "weeks": 7 * day, "months": 365 * day / 12, "years": 365 * day,
 }
 
 const day = 24 * time.Hour
 
-// expiring is a listener of which a certificate ends soon.
+// expiring is a listener with a certificate that expires soon.
 type expiring struct {
 	Node          string   `json:"node"`
 	Protocol      string   `json:"protocol"`
@@ -33,7 +33,7 @@ type expiring struct {
 	CACertExpires []string `json:"cacertfile_expires_on"`
 }
 
-// certificates is /api/health/checks/certificate-expiration/{within}/{unit}: of the node's TLS listeners.
+// certificates checks whether a certificate of this node's TLS listeners expires within the period in the path.
 func (s *healthAPI) certificates(w http.ResponseWriter, _ *http.Request, p api.Params) error {
 	unit, known := units[strings.ToLower(p["unit"])]
 	if !known {
@@ -57,8 +57,7 @@ func (s *healthAPI) certificates(w http.ResponseWriter, _ *http.Request, p api.P
 	return healthy(w)
 }
 
-// expiriesBefore says when the certificates of a file end that do so before a time, and what is
-// wrong with those that nobody can use now.
+// expiriesBefore returns the expiry dates before until of a file's certificates, and a reason for each unusable one.
 func expiriesBefore(file string, until time.Time) []string {
 	found := []string{}
 	if file == "" {
@@ -90,7 +89,7 @@ func readCertificates(file string) (certs []*x509.Certificate, err error) {
 			break
 		}
 		if block.Type != "CERTIFICATE" {
-			continue // a key may stand in the same file
+			continue // the file may also contain a key
 		}
 		c, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {

@@ -14,11 +14,10 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// recordedChanges has what every route that does something answers: when it does it, when it is asked
-// again, and when it is asked for what cannot be.
+// recordedChanges holds the responses of every mutating route to a valid, a repeated and an invalid request.
 const recordedChanges = "testdata/changes.json"
 
-// change is a request and its answer.
+// change is a request and its response.
 type change struct {
 	Request string            `json:"request"`
 	Code    int               `json:"code"`
@@ -26,8 +25,8 @@ type change struct {
 	Body    any               `json:"body,omitempty"`
 }
 
-// orders are what routes that take a body are told to do.
-var orders = map[string]string{
+// exampleBodies holds valid request bodies by route prefix.
+var exampleBodies = map[string]string{
 	"PUT /api/cluster-name":                                       `{"name":"c"}`,
 	"PUT /api/vhosts/{vhost}":                                     `{"description":"d","tags":"x"}`,
 	"PUT /api/users/{user}":                                       `{"password_hash":"","tags":"monitoring"}`,
@@ -69,17 +68,17 @@ var orders = map[string]string{
 	"POST /api/warren/exchanges/{vhost}/{exchange}/messages/move": `{"numbers":[3],"to":{"queue":"q1"}}`,
 }
 
-// silent are the routes that leave no line in the audit: they change nothing, or publish or take messages.
+// silent lists the routes that are not audited, because they change nothing or only publish or get messages.
 var silent = []string{
 	"POST /api/login", "DELETE /api/login", "POST /api/warren/authenticate", "POST /api/warren/restore/check",
 	"POST /api/exchanges/{vhost}//publish", "POST /api/exchanges/{vhost}/{exchange}/publish", "POST /api/queues/{vhost}/{queue}/get",
 	"POST /api/queues/{vhost}/{queue}/actions", "POST /api/vhosts/{vhost}/start/{node}", "PUT /api/feature-flags/{name}/enable",
 }
 
-// order is what a route is told to do, as the longest beginning of it in orders says.
+// exampleBody returns the entry of exampleBodies with the longest matching prefix.
 func exampleBody(r api.Endpoint) (body string) {
 	longest := 0
-	for beginning, order := range orders {
+	for beginning, order := range exampleBodies {
 		if strings.HasPrefix(r.Method+" "+r.Pattern, beginning) && len(beginning) > longest {
 			longest, body = len(beginning), order
 		}
@@ -87,7 +86,7 @@ func exampleBody(r api.Endpoint) (body string) {
 	return body
 }
 
-// ask makes a request as an operator.
+// ask sends a request through the control socket's handler.
 func (w *world) ask(method, path, body string) change {
 	r := httptest.NewRequest(method, path, strings.NewReader(body))
 	if path == "/api/login" {
@@ -110,7 +109,7 @@ func (w *world) ask(method, path, body string) change {
 	return c
 }
 
-// changes are what a route is asked, in a world of its own.
+// changesOf sends the example requests of an endpoint to a new world.
 func changesOf(t *testing.T, r api.Endpoint) (all []change) {
 	w := populatedWorld(t)
 	if strings.HasSuffix(r.Pattern, "/publish") || strings.HasSuffix(r.Pattern, "/get") {
@@ -120,13 +119,13 @@ func changesOf(t *testing.T, r api.Endpoint) (all []change) {
 		if _, err := b.Apply(t.Context(), topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "q1", Durable: true}}); err != nil {
 			t.Fatal(err)
 		}
-		w.ask(http.MethodPost, "/api/exchanges/%2F/amq.default/publish", orders["POST /api/exchanges/"])
+		w.ask(http.MethodPost, "/api/exchanges/%2F/amq.default/publish", exampleBodies["POST /api/exchanges/"])
 	}
 	if strings.HasPrefix(r.Pattern, "/api/federation-") {
 		w.federate()
 	}
 	path, body := examplePath(r), exampleBody(r)
-	if r.Method == http.MethodPut { // what is there already is made anew
+	if r.Method == http.MethodPut { // delete the existing object, so that the PUT creates it
 		w.ask(http.MethodDelete, path, "")
 	}
 	if queue, ok := strings.CutSuffix(path, "/resume"); ok {
@@ -149,7 +148,7 @@ func changesOf(t *testing.T, r api.Endpoint) (all []change) {
 	return all
 }
 
-// lines are changes as a failure shows them.
+// lines formats changes for a failure message.
 func lines(changes []change) string {
 	var b strings.Builder
 	for _, c := range changes {
@@ -171,10 +170,10 @@ func TestChangesAreAnsweredAsEver(t *testing.T) {
 		name := r.Method + " " + r.Pattern
 		now[name] = changesOf(t, r)
 		if done := now[name][0]; done.Code >= 300 && !slices.Contains(refusing, name) {
-			t.Errorf("%s: %d %v: the route has no example that it follows", done.Request, done.Code, done.Body)
+			t.Errorf("%s: %d %v: the example request failed", done.Request, done.Code, done.Body)
 		}
 		if !*rewrite && !reflect.DeepEqual(recorded[name], now[name]) {
-			t.Errorf("%s answers, if that is meant go test -update\n%s\nand did\n%s", name, lines(now[name]), lines(recorded[name]))
+			t.Errorf("%s changed; if that is intended, run go test -update\n%s\nwant\n%s", name, lines(now[name]), lines(recorded[name]))
 		}
 	}
 	for name := range recorded {

@@ -33,29 +33,28 @@ type Channel struct {
 	Unconfirmed       uint64            `json:"messages_unconfirmed"`
 	Uncommitted       int64             `json:"messages_uncommitted"`
 	UncommittedAcks   int64             `json:"acks_uncommitted"`
-	PendingRaft       int               `json:"pending_raft_commands"` // none waits here: publishes that do are unconfirmed
+	PendingRaft       int               `json:"pending_raft_commands"` // always 0; pending publishes count as unconfirmed
 	IdleSince         string            `json:"idle_since,omitempty"`
 	MessageStats      statsMap          `json:"message_stats"`
 	erlangProcess
 	*channelDetails
 }
 
-// ConnectionDetails say which connection a channel is on.
+// ConnectionDetails identifies the connection of a channel.
 type ConnectionDetails struct {
 	Name     string `json:"name"`
 	PeerHost string `json:"peer_host"`
 	PeerPort int    `json:"peer_port"`
 }
 
-// channelDetails are for who looks at one channel.
+// channelDetails holds the fields that only the response for a single channel has.
 type channelDetails struct {
 	ConsumerDetails []Consumer `json:"consumer_details"`
-	Publishes       []any      `json:"publishes"`  // by exchange: of RabbitMQ's rates mode "detailed" alone
-	Deliveries      []any      `json:"deliveries"` // by queue: likewise
+	Publishes       []any      `json:"publishes"`  // always empty; RabbitMQ fills it in rates mode "detailed"
+	Deliveries      []any      `json:"deliveries"` // always empty
 }
 
-// DescribeChannel makes a listing's Channel of what a node knows of one, whose last sample
-// is of that second.
+// DescribeChannel converts a channel to its form in listings. second is the time of its latest sample.
 func DescribeChannel(node string, i *core.ChannelInfo, second int64, r *stats.Ranges) Channel {
 	c := Channel{
 		Name: i.Name(), Number: i.Number, Node: node,
@@ -73,9 +72,9 @@ func DescribeChannel(node string, i *core.ChannelInfo, second int64, r *stats.Ra
 	return c
 }
 
-// channels are those of a connection, or of all (""), by connection and number.
-func (s *clientAPI) channels(ctx context.Context, connection string, asked stats.Ranges) []Channel {
-	list := nodequery.Collect[Channel](ctx, s.peers, nodequery.Request{Kind: nodequery.Channels, Name: connection, Ranges: asked})
+// channels returns the channels of a connection, or all if connection is "", sorted by connection and number.
+func (s *clientAPI) channels(ctx context.Context, connection string, sampling stats.Ranges) []Channel {
+	list := nodequery.Collect[Channel](ctx, s.peers, nodequery.Request{Kind: nodequery.Channels, Name: connection, Ranges: sampling})
 	slices.SortFunc(list, func(a, b Channel) int {
 		return cmp.Or(cmp.Compare(a.ConnectionDetails.Name, b.ConnectionDetails.Name), cmp.Compare(a.Number, b.Number))
 	})
@@ -84,13 +83,13 @@ func (s *clientAPI) channels(ctx context.Context, connection string, asked stats
 
 // listChannels lists all channels, or those of the vhost that the path names.
 func (s *clientAPI) listChannels(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	asked, err := ranges(r)
+	sampling, err := ranges(r)
 	if err != nil {
 		return err
 	}
 	vhost, one := p["vhost"]
 	caller := api.CallerOf(r.Context())
-	return api.ReplyList(w, r, slices.DeleteFunc(s.channels(r.Context(), "", asked), func(c Channel) bool {
+	return api.ReplyList(w, r, slices.DeleteFunc(s.channels(r.Context(), "", sampling), func(c Channel) bool {
 		return !caller.CanSeeUser(c.User) || (one && c.VHost != vhost)
 	}))
 }
@@ -100,20 +99,20 @@ func (s *clientAPI) connectionChannels(w http.ResponseWriter, r *http.Request, p
 	if err != nil {
 		return err
 	}
-	asked, err := ranges(r)
+	sampling, err := ranges(r)
 	if err != nil {
 		return err
 	}
-	return api.ReplyList(w, r, s.channels(r.Context(), c.Name, asked))
+	return api.ReplyList(w, r, s.channels(r.Context(), c.Name, sampling))
 }
 
 func (s *clientAPI) getChannel(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	asked, err := ranges(r)
+	sampling, err := ranges(r)
 	if err != nil {
 		return err
 	}
 	connection, _, _ := strings.Cut(p["name"], " (") // a.b:1 -> c.d:2 (3)
-	list := s.channels(r.Context(), connection, asked)
+	list := s.channels(r.Context(), connection, sampling)
 	i := slices.IndexFunc(list, func(c Channel) bool { return c.Name == p["name"] })
 	if i < 0 {
 		return api.ErrMissing

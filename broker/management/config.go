@@ -19,21 +19,20 @@ import (
 	"github.com/warrenmq/warren/broker/worker"
 )
 
-// Definitions are the cluster's vhosts, exchanges, queues and bindings. They are
-// broker/core's.
+// Definitions holds the cluster's virtual hosts, exchanges, queues and bindings. It is shared with broker/core.
 type Definitions interface {
 	View(func(*topology.Topology))
 	Apply(ctx context.Context, c topology.Command) (topology.Result, error)
-	// Current makes View, and Access, show all that any node has shown before. It fails without a majority.
+	// Current is a read barrier: afterwards, View and Access reflect every change that any node has shown. It fails
+	// without a majority.
 	Current(ctx context.Context) error
 }
 
-// Access is the cluster's users and what they may do. A change is visible on
-// every live node when it returns.
+// Access holds the cluster's users and permissions. When a method returns, its change is visible on every live node.
 type Access interface {
 	Users() []auth.User
 	User(name string) (auth.User, bool)
-	// PutUser makes a user or replaces one, but for its limits.
+	// PutUser creates or replaces a user. It keeps the user's limits.
 	PutUser(ctx context.Context, u auth.User) error
 	DeleteUser(ctx context.Context, name string) error
 
@@ -43,45 +42,44 @@ type Access interface {
 
 	TopicPermissions() []auth.TopicPermission
 	SetTopicPermission(ctx context.Context, p auth.TopicPermission) error
-	// ClearTopicPermission is for all exchanges of the vhost when exchange is "".
+	// ClearTopicPermission applies to all exchanges of the virtual host if exchange is "".
 	ClearTopicPermission(ctx context.Context, user, vhost, exchange string) error
 
 	UserLimits(user string) map[string]int64
 	SetUserLimits(ctx context.Context, user string, limits map[string]int64) error
 }
 
-// Authenticator says who users are. It is broker/auth's.
+// Authenticator verifies credentials. Package broker/auth implements it.
 type Authenticator interface {
 	LoginPassword(ctx context.Context, user, password string, peer net.Addr) (*auth.Identity, error)
 }
 
-// Queues are all queues of the cluster, wherever they are led.
+// Queues gives access to every queue of the cluster, on whichever node leads it.
 type Queues interface {
-	// Place is what this node knows; it asks nobody.
+	// Place returns a queue's placement from local state, without querying other nodes.
 	Place(q *topology.Queue) Place
 	core.QueueAdmin
 }
 
-// Clients are the connections of all nodes.
+// Clients gives access to the connections of all nodes.
 type Clients interface {
-	// AskAll puts a question to the Servers of all nodes, this one's included, and returns what
-	// they answer (Answer).
+	// AskAll sends a query to Server.Answer on every node, including this one, and returns the responses.
 	AskAll(ctx context.Context, question []byte) [][]byte
-	// CloseConnection tells whether there was one of that name.
+	// CloseConnection closes the named connection and reports whether it existed.
 	CloseConnection(ctx context.Context, name, reason string) bool
 }
 
-// Nodes are the nodes of the cluster.
+// Nodes describes and changes the cluster's membership.
 type Nodes interface {
 	Self() string
-	Names() []string // all of them, also those that do not run
-	// Groups are the queue groups, and what shall be of them.
+	Names() []string // all nodes, including those that are down
+	// Groups returns the current and desired placement of each queue group.
 	Groups() []GroupPlan
-	// ClusterID is what tells the cluster from any other.
+	// ClusterID returns the cluster's unique ID.
 	ClusterID() string
-	// Maintain drains a node, whichever it is, or revives it, and returns when that is done.
+	// Maintain drains or revives any node, and waits until that is complete.
 	Maintain(ctx context.Context, node string, drained bool) error
-	// ForgetNode removes a node from the cluster: ErrRuns, or ErrNeeded, unless it is forced.
+	// ForgetNode removes a node from the cluster. Without force, it may fail with ErrRuns or ErrNeeded.
 	ForgetNode(ctx context.Context, node string, force bool) error
 }
 
@@ -90,12 +88,12 @@ type Dialer interface {
 	Open(ctx context.Context, id *auth.Identity, from, vhost string) (*direct.Client, error)
 }
 
-// Messages are those of all queues, in their places.
+// Messages gives access to the stored messages of every queue.
 type Messages interface {
 	Schedules
-	// Browse looks at messages; nothing becomes of them. filter is for MatchMessages.
+	// Browse reads messages without changing their state. MatchMessages decodes filter.
 	Browse(ctx context.Context, id queue.ID, b leader.Browse, filter string) (leader.Sight, error)
-	// Operate drops or moves messages that nobody holds.
+	// Operate deletes or moves messages. It skips unacknowledged ones.
 	Operate(ctx context.Context, id queue.ID, o leader.Operation) (leader.Operated, error)
 }
 
@@ -114,10 +112,10 @@ type MQTT struct {
 	RoutingKey func(topic string) string
 }
 
-// RabbitMQVersion is the release that Warren is like, for those that look for one.
+// RabbitMQVersion is the RabbitMQ release that Warren reports to clients that check the version.
 const RabbitMQVersion = "4.2.0"
 
-// Config is what a Server works with. Fields without a default are required.
+// Config holds a Server's dependencies and settings. Fields without a default are required.
 type Config struct {
 	Definitions Definitions
 	Access      Access
@@ -128,8 +126,8 @@ type Config struct {
 	Balancer    Balancer
 	Dialer      Dialer
 	Messages    Messages
-	Health      func() Health // of this node
-	Observer    Observer      // of what it serves
+	Health      func() Health
+	Observer    Observer
 	Local       Local
 	MQTT        MQTT             // optional
 	Capture     CaptureFunc      // for backups; optional
@@ -140,13 +138,13 @@ type Config struct {
 	Workers func() *worker.Supervisor
 
 	Authenticator Authenticator
-	// Penalty takes the time that a refused login costs, before it is answered; nil: none.
+	// Penalty delays the response to a failed login. It is optional.
 	Penalty func(http.ResponseWriter, *http.Request)
 	Login   Login
 	Restrictions
-	Attempts  *auth.Attempts    // to log in on this node, here and elsewhere; nil: only here
-	Passwords auth.PasswordRule // of new ones
-	Settings  []Setting         // that this node was started with
+	Attempts  *auth.Attempts    // this node's login counters for all protocols; if nil, only HTTP logins are counted
+	Passwords auth.PasswordRule // validates and hashes new passwords
+	Settings  []Setting         // the settings that this node was started with
 
 	// Core configures the rules for declaring, binding, purging and deleting, and is optional. The Server sets
 	// its Definitions, ReviseQueues, CallTimeout and Logger.
@@ -156,21 +154,21 @@ type Config struct {
 	// Deprecated: Use Dialer.
 	Door Dialer
 
-	// DefaultQueueType is that of queues in virtual hosts that are made without one: "classic".
+	// DefaultQueueType applies to virtual hosts that are created without one. The default is "classic".
 	DefaultQueueType string
-	// ReviseQueues lets a PUT change the arguments of the queue that is there, as topology.Revise says.
+	// ReviseQueues lets a PUT change the arguments of an existing queue. See topology.Revise.
 	ReviseQueues bool
 
-	ClusterTags    map[string]string // until the global parameter says others
+	ClusterTags    map[string]string // used unless the global parameter cluster_tags is set
 	NodeTags       map[string]string
-	MaxBodyBytes   int64         // of a request: 20 MB
-	SessionTimeout time.Duration // after which the page forgets who has logged in; 0: it does not
+	MaxBodyBytes   int64         // size limit of a request body; default 20 MB
+	SessionTimeout time.Duration // time until the management UI logs a user out; 0 means never
 
-	Version         string        // Warren's: "dev"
-	RabbitMQVersion string        // that clients compare with: "4.2.0"
-	ClusterName     string        // "warren"
-	Timeout         time.Duration // of one request: 10 s
-	Logger          *slog.Logger  // slog.Default()
+	Version         string        // Warren's version; default "dev"
+	RabbitMQVersion string        // the version reported to clients; default "4.2.0"
+	ClusterName     string        // default "warren"
+	Timeout         time.Duration // time limit of a request; default 10 s
+	Logger          *slog.Logger  // default slog.Default()
 }
 
 // MatchMessages decodes the filter that is passed to Messages.Browse.

@@ -75,7 +75,7 @@ type Connection struct {
 	ContainerID      string         `json:"container_id,omitempty"` // AMQP 1.0 only
 	AuthMechanism    string         `json:"auth_mechanism"`
 	State            string         `json:"state"`
-	BlockedReason    string         `json:"blocked_reason,omitempty"` // as the client was told
+	BlockedReason    string         `json:"blocked_reason,omitempty"` // the reason that was sent to the client
 	Channels         int            `json:"channels"`
 	ChannelMax       int            `json:"channel_max"`
 	FrameMax         int64          `json:"frame_max"`
@@ -109,8 +109,7 @@ type Connection struct {
 	erlangProcess
 }
 
-// names are what a search by name matches. An MQTT connection is also found by its client ID, and an AMQP 1.0
-// connection by its container ID.
+// names returns the fields that the name parameter searches, including an MQTT client ID or AMQP 1.0 container ID.
 func (c *Connection) names() []string {
 	if c.ContainerID != "" {
 		return []string{c.Name, c.ContainerID}
@@ -121,8 +120,7 @@ func (c *Connection) names() []string {
 	return []string{c.Name}
 }
 
-// erlangProcess are the figures of the process that a connection or a channel is in RabbitMQ:
-// here it is none, and has used nothing.
+// erlangProcess holds RabbitMQ's statistics of the Erlang process of a connection or channel. They are always zero.
 type erlangProcess struct {
 	Reductions     uint64     `json:"reductions"`
 	ReductionsMove details    `json:"reductions_details"`
@@ -133,8 +131,7 @@ type minorCount struct {
 	MinorGCs int `json:"minor_gcs"`
 }
 
-// DescribeConnection makes a listing's Connection of what a node knows of one, whose last
-// sample is of that second.
+// DescribeConnection converts a connection to its form in listings. second is the time of its latest sample.
 func DescribeConnection(node string, i *core.Info, second int64, r *stats.Ranges) Connection {
 	c := Connection{
 		Name: i.Name, UserProvidedName: i.ClientName(), Node: node, VHost: i.VHost, User: i.User, WhoPerformed: i.User,
@@ -160,7 +157,7 @@ func DescribeConnection(node string, i *core.Info, second int64, r *stats.Ranges
 	return c
 }
 
-// describePeer tells whose certificate the client has shown, if any.
+// describePeer fills in the fields of the client's certificate, if there is one.
 func (c *Connection) describePeer(chain []*x509.Certificate) {
 	if len(chain) == 0 {
 		return
@@ -178,17 +175,17 @@ func hostPort(a net.Addr) (string, int) {
 	if err != nil {
 		return a.String(), 0
 	}
-	n, _ := strconv.Atoi(port) // 0 for what is no number
+	n, _ := strconv.Atoi(port) // 0 if the port is not a number
 	return host, n
 }
 
-// connections are those of the cluster that the path's vhost or user leaves, by name.
+// connections returns the cluster's connections that match the path's virtual host and user, sorted by name.
 func (s *clientAPI) connections(ctx context.Context, p api.Params) []Connection {
 	return s.sampledConnections(ctx, p, stats.Ranges{})
 }
 
-func (s *clientAPI) sampledConnections(ctx context.Context, p api.Params, asked stats.Ranges) []Connection {
-	list := nodequery.Collect[Connection](ctx, s.peers, nodequery.Request{Kind: nodequery.Connections, Ranges: asked})
+func (s *clientAPI) sampledConnections(ctx context.Context, p api.Params, sampling stats.Ranges) []Connection {
+	list := nodequery.Collect[Connection](ctx, s.peers, nodequery.Request{Kind: nodequery.Connections, Ranges: sampling})
 	list = slices.DeleteFunc(list, func(c Connection) bool { return !api.InScope(p, c.VHost, c.User) })
 	slices.SortFunc(list, func(a, b Connection) int { return cmp.Compare(a.Name, b.Name) })
 	return list
@@ -198,23 +195,23 @@ func (s *clientAPI) listConnections(w http.ResponseWriter, r *http.Request, p ap
 	if v, named := p["vhost"]; named && !s.defs.HasVHost(v) {
 		return api.ErrMissing
 	}
-	asked, err := ranges(r)
+	sampling, err := ranges(r)
 	if err != nil {
 		return err
 	}
 	caller := api.CallerOf(r.Context())
-	return api.ReplyListBy(w, r, (*Connection).names, slices.DeleteFunc(s.sampledConnections(r.Context(), p, asked), func(c Connection) bool { return !caller.CanSeeUser(c.User) }))
+	list := slices.DeleteFunc(s.sampledConnections(r.Context(), p, sampling), func(c Connection) bool { return !caller.CanSeeUser(c.User) })
+	return api.ReplyListBy(w, r, (*Connection).names, list)
 }
 
-// findConnection is the connection that the path names; where there is none, or it is
-// another's whom the caller may not deal with, it answers the request.
+// findConnection returns the connection in the path, if the caller may act on it.
 func (s *clientAPI) findConnection(r *http.Request, p api.Params) (c Connection, err error) {
-	asked, err := ranges(r)
+	sampling, err := ranges(r)
 	if err != nil {
 		return c, err
 	}
-	list := nodequery.Collect[Connection](r.Context(), s.peers, nodequery.Request{Kind: nodequery.Connections, Name: p["name"], Ranges: asked})
-	i := slices.IndexFunc(list, func(c Connection) bool { return c.Name == p["name"] }) // a node of an earlier version tells all
+	list := nodequery.Collect[Connection](r.Context(), s.peers, nodequery.Request{Kind: nodequery.Connections, Name: p["name"], Ranges: sampling})
+	i := slices.IndexFunc(list, func(c Connection) bool { return c.Name == p["name"] }) // an older node returns all its connections
 	if i < 0 {
 		return c, api.ErrMissing
 	}
@@ -232,7 +229,7 @@ func (s *clientAPI) getConnection(w http.ResponseWriter, r *http.Request, p api.
 	return api.Reply(w, c)
 }
 
-// reason is what the client of a connection that is closed will be told.
+// reason returns the text to send to a client whose connection the request closes.
 func reason(r *http.Request) string {
 	if text := r.Header.Get("X-Reason"); text != "" {
 		return strings.ToValidUTF8(text, "\uFFFD") // it travels to other nodes in a protobuf string
@@ -257,7 +254,7 @@ func (s *clientAPI) deleteConnectionsOf(w http.ResponseWriter, r *http.Request, 
 	return api.Done(w, false)
 }
 
-// closeWhere closes connections all over the cluster and counts them.
+// closeWhere closes the matching connections on all nodes and returns their number.
 func (s *clientAPI) closeWhere(ctx context.Context, which func(*Connection) bool, reason string) (n int) {
 	for _, c := range s.connections(ctx, nil) {
 		if which(&c) && s.closeConnection(ctx, c.Name, reason) {

@@ -19,7 +19,7 @@ type Consumer struct {
 	Queue          QueueName      `json:"queue"`
 	ChannelDetails ChannelDetails `json:"channel_details"`
 	Tag            string         `json:"consumer_tag"`
-	Timeout        int64          `json:"consumer_timeout"` // milliseconds; 0: none, where RabbitMQ has a word that strict clients cannot read
+	Timeout        int64          `json:"consumer_timeout"` // milliseconds; 0 for none, because strict clients cannot parse the string that RabbitMQ sends
 	Exclusive      bool           `json:"exclusive"`
 	AckRequired    bool           `json:"ack_required"`
 	Prefetch       int            `json:"prefetch_count"`
@@ -30,18 +30,18 @@ type Consumer struct {
 	Browse         bool           `json:"browse"` // it reads a queue without consuming
 }
 
-// names: a consumer has none of its own.
+// names returns the fields that the name parameter searches.
 func (c *Consumer) names() []string {
 	return []string{c.Queue.Name, c.Tag, c.ChannelDetails.ConnectionName}
 }
 
-// QueueName says which queue is meant.
+// QueueName identifies a queue.
 type QueueName struct {
 	Name  string `json:"name"`
 	VHost string `json:"vhost"`
 }
 
-// ChannelDetails say whose a channel is.
+// ChannelDetails identifies a channel, its connection and its user.
 type ChannelDetails struct {
 	Name           string `json:"name"`
 	Number         uint16 `json:"number"`
@@ -52,8 +52,7 @@ type ChannelDetails struct {
 	Node           string `json:"node"`
 }
 
-// DescribeConsumer makes a listing's Consumer of what a node knows of one of q, whose
-// settings are s.
+// DescribeConsumer converts a consumer of q to its form in listings. s holds the settings of q.
 func DescribeConsumer(node string, q *topology.Queue, s *queue.Settings, i *core.ConsumerInfo) Consumer {
 	c := Consumer{
 		Queue: QueueName{q.Name, q.VHost}, Tag: i.Tag, Timeout: i.Timeout.Milliseconds(), Exclusive: i.Exclusive, AckRequired: !i.NoAck,
@@ -76,8 +75,7 @@ func DescribeConsumer(node string, q *topology.Queue, s *queue.Settings, i *core
 	return c
 }
 
-// consumers are those of the vhost that the path names, or of all, by queue, in the
-// order of their channels and tags.
+// consumers returns the consumers of the path's virtual host, or all, sorted by queue, channel and tag.
 func (s *clientAPI) consumers(ctx context.Context, p api.Params) []Consumer {
 	list := nodequery.Collect[Consumer](ctx, s.peers, nodequery.Request{Kind: nodequery.Consumers, Name: p["vhost"]})
 	slices.SortFunc(list, func(a, b Consumer) int {
@@ -90,10 +88,10 @@ func (s *clientAPI) consumers(ctx context.Context, p api.Params) []Consumer {
 
 func (s *clientAPI) listConsumers(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	caller := api.CallerOf(r.Context())
-	return api.ReplyListBy(w, r, (*Consumer).names, slices.DeleteFunc(s.consumers(r.Context(), p), func(c Consumer) bool { return !caller.CanSeeUser(c.ChannelDetails.User) }))
+	list := slices.DeleteFunc(s.consumers(r.Context(), p), func(c Consumer) bool { return !caller.CanSeeUser(c.ChannelDetails.User) })
+	return api.ReplyListBy(w, r, (*Consumer).names, list)
 }
 
-// consumersOf are those of one queue.
 func (s *clientAPI) consumersOf(ctx context.Context, q *topology.Queue) []Consumer {
 	return slices.DeleteFunc(s.consumers(ctx, api.Params{"vhost": q.VHost}), func(c Consumer) bool { return c.Queue.Name != q.Name })
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// H21: what a node knows of its consumers, in RabbitMQ's fields.
+// Consumers are listed with RabbitMQ's fields (compatibility row H21).
 func TestConsumers(t *testing.T) {
 	w := newWorld(t)
 	declare(t, w, "q")

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// contract is what strict clients cannot do without: field and JSON type, n for numbers, s for
-// texts, b for booleans, l for lists, o for objects, * for any.
+// contract lists the fields that strict clients require, with their JSON types: n number, s string, b boolean, l list,
+// o object, * any.
 var contract = []struct{ path, fields string }{
 	{"/api/overview", `cluster_name:s node:s erlang_version:s erlang_full_version:s rabbitmq_version:s product_name:s product_version:s
 		statistics_db_event_queue:n churn_rates:o queue_totals:o object_totals:o message_stats:o listeners:l management_version:s
@@ -20,7 +20,7 @@ var contract = []struct{ path, fields string }{
 		disk_free_alarm:b rates_mode:s enabled_plugins:l being_drained:b running:b partitions:l fd_used:n sockets_used:n sockets_total:n mem_used:n
 		disk_free:n proc_used:n applications:l auth_mechanisms:l exchange_types:l contexts:l cluster_links:l config_files:l log_files:l db_dir:s
 		gc_num:n gc_num_details:o gc_bytes_reclaimed:n context_switches:n mem_used_details:o connection_created:n channel_closed_details:o`},
-	{"/api/nodes/n2", `name:s running:b partitions:l enabled_plugins:l applications:l`}, // does not answer
+	{"/api/nodes/n2", `name:s running:b partitions:l enabled_plugins:l applications:l`}, // n2 does not respond
 	{"/api/queues/%2F/q1", `name:s vhost:s type:s durable:b auto_delete:b exclusive:b arguments:o node:s state:s leader:s members:l online:l
 		memory:n consumers:n consumer_utilisation:n consumer_capacity:n policy:* operator_policy:* effective_policy_definition:o message_bytes:n
 		message_bytes_ready:n message_bytes_unacknowledged:n message_bytes_persistent:n message_bytes_ram:n messages:n messages_persistent:n
@@ -37,7 +37,7 @@ var contract = []struct{ path, fields string }{
 	{"/api/nodes/n1/memory", `memory:o`},
 }
 
-// memoryContract are the classes that a node's memory must have.
+// memoryContract lists the required categories of a node's memory breakdown.
 const memoryContract = `connection_readers connection_writers connection_channels connection_other queue_procs quorum_queue_procs stream_queue_procs
 	stream_queue_replica_reader_procs stream_queue_coordinator_procs plugins metadata_store other_proc metrics mgmt_db mnesia quorum_ets
 	metadata_store_ets other_ets binary msg_index code atom other_system allocated_unused reserved_unallocated strategy total`
@@ -90,7 +90,7 @@ func typeName(v any) string {
 	return "null"
 }
 
-// The samples of a range are those of its steps, the newest first.
+// A range has one sample per step, newest first.
 func TestSamplesAreGivenWhereTheyAreAskedFor(t *testing.T) {
 	w := newWorld(t)
 	_, body := w.do("GET /api/overview?lengths_age=20&lengths_incr=10")
@@ -108,7 +108,7 @@ func TestSamplesAreGivenWhereTheyAreAskedFor(t *testing.T) {
 		t.Errorf("%+v, want three samples 10 s apart", m)
 	}
 	if publish, _ := o.Stats["publish_details"].(map[string]any); publish["samples"] != nil {
-		t.Errorf("samples that nobody asked for: %v", publish)
+		t.Errorf("unrequested samples: %v", publish)
 	}
 	w.steps([]step{
 		{"GET /api/queues?lengths_age=5&lengths_incr=0", 400, `{"error":"bad_request","reason":"Invalid range parameters: age 5, incr 0"}`},
@@ -116,10 +116,10 @@ func TestSamplesAreGivenWhereTheyAreAskedFor(t *testing.T) {
 	})
 }
 
-// Queues are sorted by figures before they are listed; of those that have none the order stays.
+// Queues are sorted before paging. Queues without statistics keep their order.
 func TestAPageOfQueuesByAFigure(t *testing.T) {
 	w := newWorld(t)
-	declare(t, w, "e", "d", "c", "b", "a") // those with even numbers have no figures
+	declare(t, w, "e", "d", "c", "b", "a") // queues with even IDs have no statistics
 	w.steps([]step{
 		{"GET /api/queues?page=1&sort=message_stats.publish&columns=name", 200, `"items":[{"name":"b"},{"name":"d"},{"name":"e"},{"name":"c"},{"name":"a"}]`},
 		{"GET /api/queues?page=1&sort=message_stats.publish&sort_reverse=true&page_size=2&columns=name", 200, `"items":[{"name":"a"},{"name":"c"}]`},

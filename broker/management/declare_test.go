@@ -72,7 +72,7 @@ func TestBindingsAreFoundByTheirProperties(t *testing.T) {
 func TestWhatAUserMayNotDoOverAMQPItMayNotDoHere(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("m", "management")
-	w.addUser("adm", "administrator") // who is not let into the vhost either
+	w.addUser("adm", "administrator") // has no permissions in the vhost
 	w.permissions = append(w.permissions, auth.Permission{User: "m", VHost: "/", Configure: "^a", Write: "^a", Read: "^a"})
 	declare(t, w, "a1", "b1")
 	for _, c := range []struct {
@@ -85,7 +85,7 @@ func TestWhatAUserMayNotDoOverAMQPItMayNotDoHere(t *testing.T) {
 		{"m", "DELETE /api/bindings/%2F/e/a2/q/a2/~", 204},
 		{"m", "DELETE /api/queues/%2F/b1/contents", 401}, {"m", "DELETE /api/queues/%2F/b1", 401}, {"adm", "DELETE /api/queues/%2F/b1", 401},
 		{"m", "DELETE /api/queues/%2F/a1/contents", 204}, {"m", "DELETE /api/queues/%2F/a1", 204},
-		{"adm", "PUT /api/vhosts/own", 201}, {"adm", "PUT /api/queues/own/q", 201}, // who makes a vhost may use it
+		{"adm", "PUT /api/vhosts/own", 201}, {"adm", "PUT /api/queues/own/q", 201}, // the creator of a vhost gets permissions in it
 	} {
 		if got := w.as(c.user, c.request); got.Code != c.code {
 			t.Errorf("%s: %s is %d %s, want %d", c.user, c.request, got.Code, got.Body, c.code)
@@ -118,7 +118,7 @@ func TestTopicPermissionsHoldForBindings(t *testing.T) {
 	}
 }
 
-// Another key leads a queue's dead letters elsewhere: whoever says it must be let to write to their exchange.
+// A new dead-letter routing key redirects messages, so it requires write permission on the dead-letter exchange.
 func TestE20ChangedDeadLettersNeedTheirExchange(t *testing.T) {
 	w := newWorld(t)
 	w.server.cfg.ReviseQueues = true

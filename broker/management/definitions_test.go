@@ -19,15 +19,14 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// sinceThen are the members that RabbitMQ's files have had since 3.10, by category; onlyBefore
-// those that Warren writes for older ones, and that 4.3 has no more.
+// sinceThen lists, by category, the fields that RabbitMQ has added to its exports since 3.10. onlyBefore lists the
+// fields that 4.3 has dropped and that Warren writes for older versions.
 var (
 	sinceThen  = map[string][]string{"vhosts": {"description", "tags", "metadata", "limits"}, "queues": {"type"}}
 	onlyBefore = map[string][]string{"vhosts": {"description", "tags"}, "exchanges": {"internal"}}
 )
 
-// byIdentity files the things of a category under what tells them apart, in any order, without
-// some of their members.
+// byIdentity indexes the entries of a category by their identifying fields, and drops the fields in without.
 func byIdentity(t *testing.T, category string, list any, without []string) map[string]any {
 	t.Helper()
 	things := make(map[string]any)
@@ -67,7 +66,7 @@ func sameDefinitions(t *testing.T, want, got []byte, without map[string][]string
 			delete(y, id)
 		}
 		for id, thing := range y {
-			t.Errorf("%s: came out and never went in: %s %v", category, id, thing)
+			t.Errorf("%s: exported but not imported: %s %v", category, id, thing)
 		}
 	}
 }
@@ -107,7 +106,7 @@ func TestRabbitMQsDefinitionsComeOutAsTheyWentIn(t *testing.T) {
 	}
 }
 
-// The file is no server's: it has all that rabbit_definitions.erl of 4.3 writes.
+// The file is synthetic. It has every field that rabbit_definitions.erl writes in 4.3.
 func TestDefinitionsOfRabbitMQ4ComeOutAsTheyWentIn(t *testing.T) {
 	w := newWorld(t)
 	file := read(t, "definitions-4.3.json")
@@ -127,8 +126,8 @@ func TestDefinitionsOfRabbitMQ4ComeOutAsTheyWentIn(t *testing.T) {
 	})
 }
 
-// Both files are of one node of RabbitMQ 4.2.5, which had some of each thing: the HTTP API's, and
-// rabbitmqctl's, which has maps as lists of pairs.
+// Both files come from one RabbitMQ 4.2.5 node with objects of every kind. One is from the HTTP API. The other is from
+// rabbitmqctl, which writes maps as lists of pairs.
 func TestDefinitionsOfARealRabbitMQ4ComeOutAsTheyWentIn(t *testing.T) {
 	file, ctls := read(t, "definitions-4.2.5.json"), read(t, "definitions-rabbitmqctl-4.2.5.json")
 	w := newWorld(t)
@@ -139,12 +138,12 @@ func TestDefinitionsOfARealRabbitMQ4ComeOutAsTheyWentIn(t *testing.T) {
 	}
 	w = newWorld(t)
 	w.steps([]step{
-		// Internal exchanges are left out of it, but not what is bound to them, which RabbitMQ refuses, too.
+		// rabbitmqctl omits internal exchanges but exports their bindings. RabbitMQ rejects that file too.
 		{"POST /api/definitions " + string(ctls), 400, "no exchange 'dead'"},
 		{`PUT /api/exchanges/prod%2Forders/dead {"type":"fanout","durable":true,"internal":true}`, 201, ""},
 		{"POST /api/definitions " + string(ctls), 204, ""},
 		{"GET /api/overview?columns=cluster_tags", 200, `{"cluster_tags":{"environment":"production","region":"eu-central-1"}}`},
-		{`PUT /api/global-parameters/internal_cluster_id {"value":"another"}`, 204, ""}, // neither is that in it
+		{`PUT /api/global-parameters/internal_cluster_id {"value":"another"}`, 204, ""}, // the file omits this parameter too
 	})
 	_, body := w.do("GET /api/definitions")
 	without := maps.Clone(sinceThen)
@@ -167,12 +166,12 @@ func TestTheDefinitionsOfAVHostGoIntoAnother(t *testing.T) {
 		{"GET /api/definitions/newer", 200, `"explanation":"Definitions of virtual host 'newer'","description":"","metadata":{"description":"","tags":[]},"limits":{"max-connections":500,"max-queues":1000}`},
 	})
 	_, got := w.do("GET /api/definitions/new")
-	sameDefinitions(t, file, []byte(got), map[string][]string{"queues": {"type"}, "parameters": {"vhost"}, "policies": {"vhost"}}) // which 4.2 names no more
+	sameDefinitions(t, file, []byte(got), map[string][]string{"queues": {"type"}, "parameters": {"vhost"}, "policies": {"vhost"}}) // 4.2 no longer exports these fields
 	_, got = w.do("GET /api/definitions/newer")
 	sameDefinitions(t, later, []byte(got), sinceThen)
 }
 
-// A file with more queues than may be brings none of them. The limit may be in the file.
+// If a file exceeds the queue limit, none of its queues is imported. The limit may come from the file itself.
 func TestAFileKeepsToTheLimitOfQueues(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
@@ -214,7 +213,8 @@ func TestDefinitionsThatCannotBeAreRefused(t *testing.T) {
 	}
 }
 
-// A queue or an exchange is durable where a file does not say, as at RabbitMQ. One with a name of the broker's is not imported, and neither are its bindings.
+// Queues and exchanges are durable by default, as in RabbitMQ. Objects with reserved names and their bindings are
+// skipped.
 func TestFilesThatLeaveThingsOutAreImported(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
@@ -290,7 +290,7 @@ func TestManyQueuesAreImportedAtOnce(t *testing.T) {
 	})
 }
 
-// RabbitMQ exports what is bound to the exchange of its log, and not that exchange.
+// RabbitMQ exports the bindings of its log exchange, but not the exchange itself.
 func TestABindingToTheLogBringsItsExchange(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
@@ -301,7 +301,7 @@ func TestABindingToTheLogBringsItsExchange(t *testing.T) {
 	})
 }
 
-// A node that is started with a changed file adds what is new, and gives nobody an old password back.
+// A node that starts with a changed file adds the new entries, and does not restore old passwords.
 func TestAFileAtTheStartOnlyAdds(t *testing.T) {
 	w := newWorld(t)
 	file := func(length int, more string) []byte {
@@ -334,7 +334,7 @@ func TestAFileAtTheStartOnlyAdds(t *testing.T) {
 	})
 	take(file(2, `,{"name":"second","password":"s","tags":""}`), true)
 	if u := w.users["u"]; !u.CheckPassword("new") || len(u.Tags) > 0 {
-		t.Errorf("the user is what it was: %+v", u)
+		t.Errorf("the user is unchanged: %+v", u)
 	}
 	w.steps([]step{
 		{"GET /api/users/second", 200, `"name":"second"`},
@@ -352,7 +352,7 @@ func TestAFileAtTheStartOnlyAdds(t *testing.T) {
 	}
 }
 
-// Who may do what is too much to be changed by a line with numbers.
+// Changes to permissions are too important to be audited only as counts.
 func TestAnImportTellsWhatItChanged(t *testing.T) {
 	w := newWorld(t)
 	const file = `POST /api/definitions {"users":[{"name":"u","password":"secret","tags":"administrator","limits":{"max-channels":1}}],"vhosts":[{"name":"v"}],

@@ -87,7 +87,7 @@ func TestRequestsAcceptDeprecatedAndCurrentNames(t *testing.T) {
 // A node of the first release sends only the deprecated names.
 func TestResponsesOfOlderNodesAreDecoded(t *testing.T) {
 	var part stuckJSON
-	if err := json.Unmarshal([]byte(`{"turnover":2,"newcomers":[{"user":"u"}]}`), &part); err != nil || part.Turnover != 2 || len(part.Newcomers) != 1 {
+	if err := json.Unmarshal([]byte(`{"turnover":2,"newcomers":[{"user":"u"}]}`), &part); err != nil || part.ChurnRate != 2 || len(part.Recent) != 1 {
 		t.Errorf("decoded %+v, %v", part, err)
 	}
 }

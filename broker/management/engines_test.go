@@ -19,14 +19,14 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// ledWorld is a world of two nodes whose figures are those of real engines and recorders. Requests go to n1.
+// ledWorld is a two-node world whose statistics come from real engines and recorders. Requests go to n1.
 type ledWorld struct {
 	*world
 	servers map[string]*Server
-	silent  string // a node that does not answer
+	silent  string // a node that does not respond
 	subs    uint64 // the last subscription
 	disk    ledDisk
-	said    atomic.Int64 // bytes of questions and answers
+	said    atomic.Int64 // bytes of queries and responses between the nodes
 
 	leading sync.Mutex // guards the groups' nodes and engines
 	led     map[uint64]*ledGroup
@@ -34,7 +34,7 @@ type ledWorld struct {
 
 type ledGroup struct {
 	log     *inmemory.Log
-	applied atomic.Pointer[leader.Engine] // hears of entries
+	applied atomic.Pointer[leader.Engine] // the engine that is notified of applied entries
 	node    string
 	engine  *leader.Engine
 	edge    *leader.Attachment
@@ -42,14 +42,14 @@ type ledGroup struct {
 	batch   uint64
 }
 
-// ledDisk is how the messages of a ledWorld are read.
+// ledDisk simulates the message reads of a ledWorld.
 type ledDisk struct {
-	takes  atomic.Int64 // ns each
+	takes  atomic.Int64 // nanoseconds per read
 	reads  atomic.Int64
 	broken atomic.Bool
 }
 
-// ledLog is the log of a group as its engines have it.
+// ledLog is the log that a group's engines use.
 type ledLog struct {
 	*inmemory.Log
 	disk *ledDisk
@@ -110,7 +110,7 @@ func (w *ledWorld) must(err error) {
 	}
 }
 
-// lead gives a group a new engine at a node. Its consumers are gone.
+// lead starts a new engine for a group on a node. The group loses its consumers.
 func (w *ledWorld) lead(group uint64, node string) {
 	g := w.led[group]
 	g.stop()
@@ -153,7 +153,7 @@ func (w *ledWorld) Place(q *topology.Queue) Place {
 	return Place{Leader: w.led[q.Group].node, Members: []string{"n1", "n2"}, Online: []string{"n1", "n2"}}
 }
 
-// declare makes a queue, or finds it.
+// declare creates a queue or returns the existing one.
 func (w *ledWorld) declare(q topology.Queue) *topology.Queue {
 	q.Durable = true
 	r, err := w.Apply(w.t.Context(), topology.DeclareQueue{Queue: q})
@@ -167,7 +167,7 @@ func (w *ledWorld) publish(q *topology.Queue, messages int) {
 	g := w.led[q.Group]
 	for i := range messages {
 		var p wire.Properties
-		if n := (int(g.batch) + i) * 7 % 11; n < 9 { // in no order, from before 1970 on; some have none
+		if n := (int(g.batch) + i) * 7 % 11; n < 9 { // unordered timestamps, some before 1970; some messages have none
 			p.Timestamp = time.Unix(int64(n-2), 0)
 		}
 		properties, err := p.Append(nil)
@@ -182,14 +182,14 @@ func (w *ledWorld) request(q *topology.Queue, r leader.Request) {
 	w.must(w.led[q.Group].edge.Request(r))
 }
 
-// consume adds a consumer that takes so many messages.
+// consume adds a consumer with credit for the given number of messages.
 func (w *ledWorld) consume(q *topology.Queue, messages int) (sub uint64) {
 	w.subs++
 	w.request(q, leader.Subscribe{Sub: w.subs, Queue: q.ID, Consumer: leader.Consumer{Messages: messages, Bytes: 1 << 20}})
 	return w.subs
 }
 
-// fill declares queues, not in the order of their names. Each has a consumer that takes nothing, and half of them have messages.
+// fill declares queues out of name order. Each has a consumer without credit, and half of them have messages.
 func (w *ledWorld) fill(count int) (queues []*topology.Queue) {
 	w.do(`PUT /api/policies/%2F/p {"pattern":"7$","definition":{"max-length":1000000}}`)
 	for i := range count {

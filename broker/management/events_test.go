@@ -16,8 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/watch"
 )
 
-// A stream tells the answers of the paths that it watches, with the caller's rights, and then
-// those that are others.
+// A stream sends the response of each watched path with the caller's permissions, and then only changed responses.
 func TestEventsTellWhatChanged(t *testing.T) {
 	w := newWorld(t)
 	server := httptest.NewServer(w.server.Operator())
@@ -62,8 +61,7 @@ func TestEventsTellWhatChanged(t *testing.T) {
 	}
 }
 
-// An open page logs in once, is told by the paths that it may not look at, not by the log, and
-// goes on until its password is another.
+// A stream logs in once and lasts until the password changes. Denied paths are reported in events, but not logged.
 func TestAStreamOfEventsIsOneLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -86,7 +84,7 @@ func TestAStreamOfEventsIsOneLogin(t *testing.T) {
 		}
 		<-ended
 		if log := w.log.String(); log != "" {
-			t.Errorf("the log tells of each look: %s", log)
+			t.Errorf("polls were logged: %s", log)
 		}
 		for _, want := range []string{`"body":{"name":"m","tags":["management"]}`, `"status":401,"body":{"error":"not_authorised","reason":"Not monitor user"}`} {
 			if n := strings.Count(rec.Body.String(), want); n != 1 {
@@ -96,7 +94,7 @@ func TestAStreamOfEventsIsOneLogin(t *testing.T) {
 	})
 }
 
-// Who follows a node's log is told each line once, and whoever goes leaves nothing behind.
+// A stream that follows a node's log receives each line once, and frees its slot when it ends.
 func TestEventsFollowALog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

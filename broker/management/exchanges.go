@@ -57,10 +57,10 @@ type exchangeJSON struct {
 	*exchangeDetails
 }
 
-// exchangeDetails are for who looks at one exchange.
+// exchangeDetails holds the fields that only the response for a single exchange has.
 type exchangeDetails struct {
-	Incoming []any `json:"incoming"` // by channel: of RabbitMQ's rates mode "detailed" alone
-	Outgoing []any `json:"outgoing"` // by queue: likewise
+	Incoming []any `json:"incoming"` // always empty; RabbitMQ fills it in rates mode "detailed"
+	Outgoing []any `json:"outgoing"` // always empty
 	*delayedJSON
 }
 
@@ -87,21 +87,21 @@ func (s *exchangeAPI) exchanges(ctx context.Context, p api.Params) []exchangeJSO
 }
 
 func (s *exchangeAPI) listExchanges(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	asked, err := ranges(r)
+	sampling, err := ranges(r)
 	if err != nil {
 		return err
 	}
 	list := s.exchanges(r.Context(), p)
 	if r.URL.Query().Get("disable_stats") != "true" {
-		s.addTraffic(r.Context(), list, p["vhost"], asked)
+		s.addTraffic(r.Context(), list, p["vhost"], sampling)
 	}
 	return api.ReplyList(w, r, list)
 }
 
-// addTraffic adds up what went through exchanges on all nodes.
-func (s *exchangeAPI) addTraffic(ctx context.Context, list []exchangeJSON, vhost string, asked stats.Ranges) {
+// addTraffic fills in the message statistics of exchanges, summed over all nodes.
+func (s *exchangeAPI) addTraffic(ctx context.Context, list []exchangeJSON, vhost string, sampling stats.Ranges) {
 	sums := make(map[stats.ExchangeName]*stats.Figures)
-	for _, a := range s.peers.Query(ctx, nodequery.Request{Kind: nodequery.Exchanges, Name: vhost, Ranges: asked}) {
+	for _, a := range s.peers.Query(ctx, nodequery.Request{Kind: nodequery.Exchanges, Name: vhost, Ranges: sampling}) {
 		for i := range a.Exchanges {
 			x := &a.Exchanges[i]
 			if sum := sums[x.ExchangeName]; sum != nil {
@@ -116,12 +116,12 @@ func (s *exchangeAPI) addTraffic(ctx context.Context, list []exchangeJSON, vhost
 		if sum == nil {
 			sum = new(stats.Figures)
 		}
-		list[i].MessageStats = statsOf(stats.ExchangeSchema, sum, &asked, stats.Rates)
+		list[i].MessageStats = statsOf(stats.ExchangeSchema, sum, &sampling, stats.Rates)
 	}
 }
 
 func (s *exchangeAPI) getExchange(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	asked, err := ranges(r)
+	sampling, err := ranges(r)
 	if err != nil {
 		return err
 	}
@@ -141,8 +141,8 @@ func (s *exchangeAPI) getExchange(w http.ResponseWriter, r *http.Request, p api.
 	if found == nil {
 		return api.ErrMissing
 	}
-	s.addTraffic(r.Context(), found, p["vhost"], asked)
-	found[0].exchangeDetails = &exchangeDetails{Incoming: []any{}, Outgoing: []any{}, delayedJSON: s.queues.delayed(r.Context(), hidden, asked)}
+	s.addTraffic(r.Context(), found, p["vhost"], sampling)
+	found[0].exchangeDetails = &exchangeDetails{Incoming: []any{}, Outgoing: []any{}, delayedJSON: s.queues.delayed(r.Context(), hidden, sampling)}
 	return api.ReplyOne(w, r, found[0])
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// explainJSON is what is in force for a queue, and who says so.
+// explainJSON lists a queue's effective settings and their sources.
 type explainJSON struct {
 	Name           string       `json:"name"`
 	VHost          string       `json:"vhost"`
@@ -21,10 +21,10 @@ type explainJSON struct {
 }
 
 type effectJSON struct {
-	Key    string        `json:"key"` // as policies name it
+	Key    string        `json:"key"` // the policy key
 	Value  any           `json:"value"`
 	Source policy.Source `json:"source"`
-	// Overruled are the other values that were said, by their sources.
+	// Overruled holds the overridden values by source.
 	Overruled map[policy.Source]any `json:"overruled,omitempty"`
 }
 
@@ -52,10 +52,10 @@ func explainQueue(t *topology.Topology, q *topology.Queue) explainJSON {
 			e.Value, e.Source = false, policy.Default
 		}
 		effect := effectJSON{Key: e.Key, Value: message.JSONValue(e.Value), Source: e.Source}
-		said := map[policy.Source]any{
+		bySource := map[policy.Source]any{
 			policy.Argument: q.Arguments["x-"+e.Key], policy.UserPolicy: policyValue(user, e.Key), policy.OperatorPolicy: policyValue(operator, e.Key),
 		}
-		for source, other := range said {
+		for source, other := range bySource {
 			if source != e.Source && other != nil {
 				if effect.Overruled == nil {
 					effect.Overruled = make(map[policy.Source]any)
@@ -65,7 +65,7 @@ func explainQueue(t *topology.Topology, q *topology.Queue) explainJSON {
 		}
 		j.Settings = append(j.Settings, effect)
 	}
-	for _, name := range api.SortedKeys(q.Arguments) { // those that no policy knows
+	for _, name := range api.SortedKeys(q.Arguments) { // add the arguments that have no policy key
 		if !known[name] {
 			j.Settings = append(j.Settings, effectJSON{Key: strings.TrimPrefix(name, "x-"), Value: message.JSONValue(q.Arguments[name]), Source: policy.Argument})
 		}

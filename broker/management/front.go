@@ -13,21 +13,21 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
-// Front is how a network sees the HTTP API.
+// Front configures how the HTTP API is exposed on a network listener.
 type Front struct {
-	// Prefix stands before every path: "/rabbit", or "".
+	// Prefix is an optional prefix of every path, such as "/rabbit".
 	Prefix string
-	// Origins are the web pages of elsewhere that browsers may let at the API; "*" is any,
-	// without credentials. MaxAge is how long a browser may remember that: 30 minutes.
+	// Origins lists the allowed CORS origins. "*" allows any origin, without credentials. MaxAge is how long a browser
+	// may cache a preflight response. The default is 30 minutes.
 	Origins []string
 	MaxAge  time.Duration
-	// Headers are further ones of every answer. Those that an answer has itself stay as they are.
+	// Headers are added to every response. Headers that a handler sets take precedence.
 	Headers map[string]string
-	// Page answers what is not under /api; nil: nothing is there.
+	// Page serves the paths outside /api. It is optional.
 	Page http.Handler
 }
 
-// Validate reports what cannot be.
+// Validate returns an error if the configuration is invalid.
 func (f Front) Validate() error {
 	if f.Prefix != "" && (!strings.HasPrefix(f.Prefix, "/") || strings.HasSuffix(f.Prefix, "/") || strings.Contains(f.Prefix, "%")) {
 		return fmt.Errorf("invalid path prefix %q: it must start with a slash, and must not end with a slash or contain a percent sign", f.Prefix)
@@ -35,13 +35,13 @@ func (f Front) Validate() error {
 	return nil
 }
 
-// Handler serves the API to whoever has a user of the broker.
+// Handler returns the handler for a network listener. Callers authenticate as users of the broker.
 func (s *Server) Handler(f Front) http.Handler {
 	if f.MaxAge == 0 {
 		f.MaxAge = 30 * time.Minute
 	}
 	compressed, page := gzipped.Handler(s), s.login.withLoginFiles(f.Page)
-	ours := http.NewCrossOriginProtection() // a browser remembers who logged in, whatever page asks
+	ours := http.NewCrossOriginProtection() // browsers send cached credentials with requests from any page
 	for _, origin := range f.Origins {
 		if err := ours.AddTrustedOrigin(origin); err != nil && origin != "*" {
 			s.cfg.Logger.Warn("invalid CORS origin; it grants no access to the HTTP API", "origin", origin, "error", err)
@@ -52,7 +52,7 @@ func (s *Server) Handler(f Front) http.Handler {
 			w.Header().Set(name, value)
 		}
 		path, ok := strings.CutPrefix(r.URL.EscapedPath(), f.Prefix)
-		if ok && path == "" && f.Page != nil { // the page's own addresses are relative
+		if ok && path == "" && f.Page != nil { // the management UI uses relative URLs
 			http.Redirect(w, r, f.Prefix+"/", http.StatusMovedPermanently)
 			return
 		}
@@ -80,14 +80,13 @@ func (s *Server) Handler(f Front) http.Handler {
 	})
 }
 
-// needsPreflight says whether a browser lets a page of elsewhere send this only after it has asked,
-// which it does for no page with what it remembers of a login when all origins are allowed.
+// needsPreflight reports whether a browser sends a CORS preflight before this cross-origin request. With the origin
+// "*", the preflight never allows cached credentials.
 func needsPreflight(r *http.Request) bool {
 	kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	return r.Method != http.MethodPost || (err == nil && kind == "application/json")
 }
 
-// withoutPrefix is the request without the prefix of its path.
 func withoutPrefix(r *http.Request, prefix string) *http.Request {
 	r = r.Clone(r.Context())
 	r.URL.Path = strings.TrimPrefix(r.URL.Path, prefix)
@@ -95,7 +94,6 @@ func withoutPrefix(r *http.Request, prefix string) *http.Request {
 	return r
 }
 
-// addCORSHeaders lets a browser show an answer to a web page of elsewhere (CORS).
 func (s *Server) addCORSHeaders(h http.Header, r *http.Request, f *Front) {
 	origin := r.Header.Get("Origin")
 	switch {
@@ -115,8 +113,8 @@ func (s *Server) addCORSHeaders(h http.Header, r *http.Request, f *Front) {
 	if methods := s.gate.AllowedMethods(r); methods != "" {
 		h.Set("Access-Control-Allow-Methods", methods)
 	}
-	if asked := r.Header.Get("Access-Control-Request-Headers"); asked != "" {
-		h.Set("Access-Control-Allow-Headers", asked)
+	if sampling := r.Header.Get("Access-Control-Request-Headers"); sampling != "" {
+		h.Set("Access-Control-Allow-Headers", sampling)
 	}
 	h.Set("Access-Control-Max-Age", strconv.Itoa(int(f.MaxAge.Seconds())))
 }

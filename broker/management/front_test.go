@@ -68,7 +68,7 @@ func TestAPageOfElsewhereChangesNothing(t *testing.T) {
 	}
 }
 
-// A form goes out with the login that a browser remembers, and without a question before it.
+// A browser submits a form with cached credentials and without a preflight.
 func TestAFormOfElsewhereIsRefusedWhateverTheOrigins(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("adm", "administrator")

@@ -60,32 +60,31 @@ func (s *healthAPI) routes() []api.Route {
 	}
 }
 
-// Health is a node's own state, for which it asks nobody.
+// Health is a node's local state. Reading it queries no other node.
 type Health struct {
-	InService       bool     // clients are let in: the node has started and is not in maintenance
-	MetadataReady   bool     // the definitions are known, also those that the node was to import
+	InService       bool     // the node accepts clients: it has started and is not in maintenance
+	MetadataReady   bool     // the definitions are loaded, including those imported at startup
 	MetadataAtEdge  bool     // without this node the cluster's metadata would have no majority
 	MetadataVoters  int      // voters in the meta group's configuration
 	MetadataNodes   []string // their names, without servers that were replaced or forgotten
 	FirstStart      bool     // this is the first process on its data directory
-	Connections     int      // of AMQP, open
+	Connections     int      // open AMQP connections
 	MostConnections int
 	Listeners       []Listener
 	Members         int // nodes of the cluster
-	Online          int // those that run
-	Target          int // how many there should be
+	Online          int // running nodes
+	Target          int // target cluster size
 }
 
 func healthy(w http.ResponseWriter) error { return api.Reply(w, map[string]any{"status": "ok"}) }
 
-// unhealthy is the answer of a check that fails, with what it found.
+// unhealthy returns the 503 of a failed check. The fields of found are added to its body.
 func unhealthy(reason string, found map[string]any) error {
 	body := map[string]any{"status": "failed", "reason": reason}
 	maps.Copy(body, found)
 	return &api.Error{Status: http.StatusServiceUnavailable, Body: body}
 }
 
-// inService is /api/health/checks/is-in-service.
 func (s *healthAPI) inService(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
 	if !s.health().InService {
 		return unhealthy("this rabbit node is not currently available to serve", nil)
@@ -95,7 +94,6 @@ func (s *healthAPI) inService(w http.ResponseWriter, _ *http.Request, _ api.Para
 
 const connectionLimitReached = "node connection limit is reached"
 
-// belowConnectionLimit is /api/health/checks/below-node-connection-limit.
 func (s *healthAPI) belowConnectionLimit(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
 	if h := s.health(); h.Connections >= h.MostConnections {
 		return unhealthy(connectionLimitReached, nil)
@@ -103,7 +101,6 @@ func (s *healthAPI) belowConnectionLimit(w http.ResponseWriter, _ *http.Request,
 	return healthy(w)
 }
 
-// readyToServe is /api/health/checks/ready-to-serve-clients.
 func (s *healthAPI) readyToServe(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
 	h := s.health()
 	switch {
@@ -118,7 +115,6 @@ func (s *healthAPI) readyToServe(w http.ResponseWriter, _ *http.Request, _ api.P
 	}
 }
 
-// reachedSize is /api/health/checks/reached-target-cluster-size.
 func (s *healthAPI) reachedSize(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
 	if h := s.health(); h.Members < h.Target {
 		return unhealthy(fmt.Sprintf("target cluster size not reached: %d of %d nodes are online", h.Online, h.Target),
@@ -127,7 +123,6 @@ func (s *healthAPI) reachedSize(w http.ResponseWriter, _ *http.Request, _ api.Pa
 	return healthy(w)
 }
 
-// metadataReady is /api/health/checks/metadata-store/initialized.
 func (s *healthAPI) metadataReady(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
 	if !s.health().MetadataReady {
 		return unhealthy("Metadata store has not yet reported as initialized", nil)
@@ -135,7 +130,6 @@ func (s *healthAPI) metadataReady(w http.ResponseWriter, _ *http.Request, _ api.
 	return healthy(w)
 }
 
-// metadataFilled is /api/health/checks/metadata-store/initialized/with-data.
 func (s *healthAPI) metadataFilled(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
 	var vhosts int
 	s.defs.View(func(t *topology.Topology) { vhosts = len(t.VHosts()) })
@@ -145,13 +139,12 @@ func (s *healthAPI) metadataFilled(w http.ResponseWriter, _ *http.Request, _ api
 	return healthy(w)
 }
 
-// virtualHosts is /api/health/checks/virtual-hosts: they cannot be down by themselves.
+// virtualHosts always passes, because a virtual host cannot fail on its own.
 func (s *healthAPI) virtualHosts(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
 	return healthy(w)
 }
 
-// aliveness is /api/aliveness-test/{vhost}, which tests nothing any more but that
-// there is such a vhost, as in RabbitMQ.
+// aliveness checks only that the virtual host exists, as in RabbitMQ.
 func (s *healthAPI) aliveness(w http.ResponseWriter, _ *http.Request, p api.Params) error {
 	if !s.defs.HasVHost(p["vhost"]) {
 		return api.ErrMissing
@@ -159,7 +152,6 @@ func (s *healthAPI) aliveness(w http.ResponseWriter, _ *http.Request, p api.Para
 	return healthy(w)
 }
 
-// portListener is /api/health/checks/port-listener/{port}.
 func (s *healthAPI) portListener(w http.ResponseWriter, _ *http.Request, p api.Params) error {
 	port, err := strconv.Atoi(p["port"])
 	if err != nil {
@@ -175,7 +167,7 @@ func (s *healthAPI) portListener(w http.ResponseWriter, _ *http.Request, p api.P
 	return api.Reply(w, map[string]any{"status": "ok", "port": port})
 }
 
-// protocolNames are further names of what listeners speak.
+// protocolNames maps aliases to the protocol names that listeners report.
 var protocolNames = map[string]string{
 	"amqp091": "amqp", "amqp0.9.1": "amqp", "amqp0-9-1": "amqp", "amqp0_9_1": "amqp",
 	"amqp10": "amqp", "amqp1.0": "amqp", "amqp1-0": "amqp", "amqp1_0": "amqp", "amqps": "amqp/ssl",
@@ -184,7 +176,7 @@ var protocolNames = map[string]string{
 	"cli/ssl": "clustering/ssl", "cli/tls": "clustering/ssl", "distribution/ssl": "clustering/ssl", "distribution/tls": "clustering/ssl",
 }
 
-// protocolListener is /api/health/checks/protocol-listener/{protocols}: all of them, comma separated.
+// protocolListener requires a listener for each of the comma-separated protocols in the path.
 func (s *healthAPI) protocolListener(w http.ResponseWriter, _ *http.Request, p api.Params) error {
 	active := []string{}
 	for _, l := range s.health().Listeners {
@@ -208,7 +200,7 @@ func (s *healthAPI) protocolListener(w http.ResponseWriter, _ *http.Request, p a
 	return api.Reply(w, map[string]any{"status": "ok", "protocols": active})
 }
 
-// affectedQueue is a queue that a check complains of.
+// affectedQueue is a queue that makes a check fail.
 type affectedQueue struct {
 	ReadableName string `json:"readable_name"`
 	Name         string `json:"name"`
@@ -216,8 +208,8 @@ type affectedQueue struct {
 	Type         string `json:"type"`
 }
 
-// replicated lists the replicated queues of a vhost, or of all (""), for which a check says so.
-func (s *healthAPI) replicated(vhost string, complain func(*topology.Queue, Place) bool) []affectedQueue {
+// replicated lists the matching replicated queues of a virtual host, or of all if vhost is "".
+func (s *healthAPI) replicated(vhost string, match func(*topology.Queue, Place) bool) []affectedQueue {
 	var queues []topology.Queue
 	s.defs.View(func(t *topology.Topology) {
 		for _, v := range t.VHosts() {
@@ -232,7 +224,7 @@ func (s *healthAPI) replicated(vhost string, complain func(*topology.Queue, Plac
 		}
 	})
 	list := []affectedQueue{}
-	places := make(map[uint64]Place) // by group: its queues share one
+	places := make(map[uint64]Place) // cached by group, because its queues have the same placement
 	for i := range queues {
 		q := &queues[i]
 		place, known := places[q.Group]
@@ -240,24 +232,23 @@ func (s *healthAPI) replicated(vhost string, complain func(*topology.Queue, Plac
 			place = s.placeOf(q)
 			places[q.Group] = place
 		}
-		if complain(q, place) {
+		if match(q, place) {
 			list = append(list, affectedQueue{fmt.Sprintf("queue '%s' in vhost '%s'", q.Name, q.VHost), q.Name, q.VHost, "rabbit_" + q.Type() + "_queue"})
 		}
 	}
 	return list
 }
 
-// quorumCritical is /api/health/checks/node-is-quorum-critical: would a queue lose its majority without this node,
-// or have one that waits for a replica that has not caught up? A group with no queue yet counts: the next one may
-// come into it.
+// quorumCritical fails if, without this node, a queue would lose its majority or depend on a lagging replica. An empty
+// group counts too, because the next queue may be placed in it.
 func (s *healthAPI) quorumCritical(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	h, self := s.health(), s.nodes.Self()
 	if h.Members == 1 {
 		return api.Reply(w, map[string]any{"status": "ok", "reason": "single node cluster"})
 	}
 	var critical []uint64
-	sights := s.queueGroups.clusterViews(r.Context())
-	for _, g := range s.queueGroups.groupStatuses(sights) {
+	views := s.queueGroups.clusterViews(r.Context())
+	for _, g := range s.queueGroups.groupStatuses(views) {
 		if g.needs(self) {
 			critical = append(critical, g.ID)
 		}
@@ -273,7 +264,7 @@ func (s *healthAPI) quorumCritical(w http.ResponseWriter, r *http.Request, _ api
 			list = append(list, affectedQueue{name, name, "(not applicable)", "process"})
 		}
 	}
-	if h.MetadataAtEdge || metadataNeeds(self, h, sights) {
+	if h.MetadataAtEdge || metadataNeeds(self, h, views) {
 		list = append(list, affectedQueue{"rabbitmq_metadata", "rabbitmq_metadata", "(not applicable)", "process"})
 	}
 	if len(list) > 0 {
@@ -282,8 +273,8 @@ func (s *healthAPI) quorumCritical(w http.ResponseWriter, r *http.Request, _ api
 	return healthy(w)
 }
 
-// leaderless is /api/health/checks/quorum-queues-without-elected-leaders/..., of a vhost or all, and of
-// names that match a pattern or all. A queue with no replica here counts as led while a majority of them runs.
+// leaderless fails if a queue that matches the path has no leader. A queue without a replica on this node is assumed to
+// have a leader while a majority of its replicas is online.
 func (s *healthAPI) leaderless(w http.ResponseWriter, _ *http.Request, p api.Params) error {
 	names, err := pattern.Compile(p["pattern"])
 	if err != nil {
@@ -298,7 +289,7 @@ func (s *healthAPI) leaderless(w http.ResponseWriter, _ *http.Request, p api.Par
 	return healthy(w)
 }
 
-// alarm is a node's shortage.
+// alarm is a resource alarm on a node.
 type alarm struct {
 	Node     string `json:"node"`
 	Resource string `json:"resource"`
@@ -314,7 +305,7 @@ func (n *Node) alarms() (list []alarm) {
 	return list
 }
 
-// alarmsCheck is /api/health/checks/alarms, and local-alarms: 503 while any node is short, or this one.
+// alarmsCheck fails while any node has a resource alarm. With local, it considers only this node.
 func (s *healthAPI) alarmsCheck(local bool) api.Handler {
 	where := "in the cluster"
 	if local {
@@ -334,7 +325,7 @@ func (s *healthAPI) alarmsCheck(local bool) api.Handler {
 	}
 }
 
-// nodeCheck is /api/healthchecks/node and .../{node}, which older tools ask: does it run, without alarms?
+// nodeCheck checks that a node is running and has no alarms. Older tools use it.
 func (s *healthAPI) nodeCheck(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	name := cmp.Or(p["node"], s.nodes.Self())
 	nodes := s.nodeAPI.allNodes(r.Context())

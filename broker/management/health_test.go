@@ -18,7 +18,7 @@ import (
 
 const ok = `{"status":"ok"}`
 
-// The bodies are those of RabbitMQ 4.2, but for the order of their keys.
+// The bodies equal those of RabbitMQ 4.2, except for the key order.
 func TestChecksForEverybody(t *testing.T) {
 	w := newWorld(t)
 	amqp := []Listener{{Node: "n1", Protocol: "amqp", Port: 5672}}
@@ -98,9 +98,9 @@ func TestChecksOfReplicas(t *testing.T) {
 	w.steps([]step{{"GET " + critical, 200, `{"reason":"single node cluster","status":"ok"}`}})
 	w.health.Members = 3
 	w.place = Place{Leader: "n2", Members: []string{"n1", "n2", "n3"}, Online: []string{"n1", "n2", "n3"}}
-	w.groups = []GroupPlan{{ID: 1, Replicas: []string{"n1"}}, {ID: 2, Replicas: []string{"n1"}}} // no queue is in the second
+	w.groups = []GroupPlan{{ID: 1, Replicas: []string{"n1"}}, {ID: 2, Replicas: []string{"n1"}}} // the second group has no queues
 	w.steps([]step{{"GET " + critical, 200, ok}, {"GET " + leaders + "all-vhosts/", 200, ok}})
-	w.groups[1].Replicas = []string{"n1", "n2", "n3"} // of which n1 alone answers
+	w.groups[1].Replicas = []string{"n1", "n2", "n3"} // only n1 responds
 	w.steps([]step{{"GET " + critical, 503, `"queues":[{"readable_name":"queue group 2","name":"queue group 2","virtual_host":"(not applicable)","type":"process"}]`}})
 	w.groups = w.groups[:1]
 	w.groups[0].Replicas = []string{"n1", "n2", "n3"}
@@ -156,7 +156,7 @@ func TestCertificatesThatEndSoon(t *testing.T) {
 	}
 }
 
-// certificate is the name of a file with one, and with its key.
+// certificate writes a certificate and its key to a file and returns the path.
 func certificate(t *testing.T, from, until time.Time) string {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

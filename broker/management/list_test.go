@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
-// Each column of each list is what the whole objects have there, and lists can be sorted by it.
+// Every column of every list equals that field of the full objects, and can be used for sorting.
 func TestColumnsAreMembersOfTheWhole(t *testing.T) {
 	w := populatedWorld(t)
 	for _, r := range w.server.gate.Endpoints() {

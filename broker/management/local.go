@@ -20,25 +20,25 @@ type Observer interface {
 	Retention() (global, detailed stats.Retention)
 }
 
-// Local describes this node's clients, and itself, as they are listed.
+// Local describes this node and its clients in their form in listings.
 type Local interface {
 	Connections(name string, second int64, ranges *stats.Ranges) []Connection
 	Owners(ids []string) []Owner
 	Channels(connection string, second int64, ranges *stats.Ranges) []Channel
 	Sessions(connection string) []Session
-	Consumers(vhost string) []Consumer // "": of all
+	Consumers(vhost string) []Consumer // all consumers if vhost is ""
 	Publishers(to queue.ID) int        // channels that have published to a queue
-	Node() (n Node, machine []uint64)  // by observe.NodeSchema
+	Node() (n Node, machine []uint64)  // machine has the columns of observe.NodeSchema
 	Memory() Memory
 	Sight() Sight
 	// Log returns up to most of the newest log lines, skipping the first after lines, and the number
 	// of lines ever logged.
 	Log(after uint64, most int) (lines []string, ever uint64)
-	// Obey carries out an order.
+	// Obey runs an admin command.
 	Obey(o Order, value string) error
-	// Status is all that the node knows of itself and the cluster, to be shown as JSON.
+	// Status returns the node's view of itself and the cluster, for encoding as JSON.
 	Status() any
-	// Rebalance gives what this node leads to the nodes that shall lead it, without a wait.
+	// Rebalance transfers the groups that this node leads to their preferred leaders, without waiting.
 	Rebalance()
 }
 

@@ -7,8 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
-// maintainNode puts the node that the path names into maintenance, or takes it out: it does so
-// itself, whichever node was asked.
+// maintainNode drains or revives the node in the path, whichever node received the request.
 func (s *nodeAPI) maintainNode(drained bool) api.Handler {
 	what := "node.revive"
 	if drained {
@@ -18,7 +17,7 @@ func (s *nodeAPI) maintainNode(drained bool) api.Handler {
 		if err := s.checkNode(p); err != nil {
 			return err
 		}
-		s.audit.Record(r, what, "node", p["node"]) // first: it may take a while, and be done although it fails here
+		s.audit.Record(r, what, "node", p["node"]) // first, because the operation is slow and may take effect despite an error
 		if err := s.nodes.Maintain(r.Context(), p["node"], drained); err != nil {
 			return api.Unavailable(err)
 		}
@@ -26,13 +25,13 @@ func (s *nodeAPI) maintainNode(drained bool) api.Handler {
 	}
 }
 
-// Why a node is not forgotten, and what can be done about it.
+// Errors of Nodes.ForgetNode. Each text states the remedy.
 var (
 	ErrRuns   = errors.New("stop it first")
 	ErrNeeded = errors.New("restart it, or force the removal and lose the data that only this node has")
 )
 
-// forgetNode removes a node that is down from the cluster; its replicas are made elsewhere.
+// forgetNode removes a stopped node from the cluster. Its replicas are re-created on other nodes.
 func (s *nodeAPI) forgetNode(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if err := s.checkNode(p); err != nil {
 		return err

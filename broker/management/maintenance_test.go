@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
-// Maintain knows of n2 that it does not run.
+// Maintain treats n2 as down.
 func (w *world) Maintain(_ context.Context, node string, drained bool) error {
 	if node != "n1" {
 		return errors.New("node n2 does not run")
@@ -20,7 +20,7 @@ func (w *world) Maintain(_ context.Context, node string, drained bool) error {
 	return nil
 }
 
-// ForgetNode knows of n1 that it runs, and of n2 that others need it.
+// ForgetNode treats n1 as running and n2 as still needed.
 func (w *world) ForgetNode(_ context.Context, node string, force bool) error {
 	switch {
 	case node == "n1":
@@ -81,7 +81,7 @@ func TestOrders(t *testing.T) {
 			t.Errorf("no audit line with %s", line)
 		}
 	}
-	// Another node's question, as it arrives.
+	// Send the command as another node would.
 	if answers := nodequery.Collect[adminCommandResult](t.Context(), w.server.nodeAPI.peers, nodequery.Request{Kind: nodequery.AdminCommand, Name: "n1", Command: string(RotateLog)}); len(answers) != 1 || answers[0].Refusal != "" {
 		t.Errorf("%+v", answers)
 	}

@@ -52,14 +52,15 @@ type Server struct {
 	queues      *queueAPI
 }
 
-// New makes a Server.
+// New returns a Server.
 func New(cfg Config) (*Server, error) {
 	if cfg.Dialer == nil {
 		cfg.Dialer = cfg.Door
 	}
 	if cfg.Definitions == nil || cfg.Access == nil || cfg.Queues == nil || cfg.Clients == nil || cfg.Nodes == nil || cfg.Replicas == nil || cfg.Balancer == nil ||
 		cfg.Dialer == nil || cfg.Messages == nil || cfg.Health == nil || cfg.Authenticator == nil || cfg.Observer == nil || cfg.Local == nil {
-		return nil, errors.New("management: Config requires Definitions, Access, Queues, Clients, Nodes, Replicas, Balancer, Dialer, Messages, Health, Authenticator, Observer and Local")
+		return nil, errors.New("management: Config requires Definitions, Access, Queues, Clients, Nodes, Replicas, Balancer, " +
+			"Dialer, Messages, Health, Authenticator, Observer and Local")
 	}
 	cfg.Version = cmp.Or(cfg.Version, "dev")
 	cfg.RabbitMQVersion = cmp.Or(cfg.RabbitMQVersion, RabbitMQVersion)
@@ -99,8 +100,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.gate.ServeHTTP(w, r)
 }
 
-// Operator answers as ServeHTTP does, to whoever may open the control socket: it may do
-// everything, and need not say who it is.
+// Operator returns the handler for the control socket. Its requests need no credentials and have full access.
 func (s *Server) Operator() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.ServeHTTP(w, r.WithContext(api.WithCaller(r.Context(), &api.Caller{From: "control socket", Operator: true})))
@@ -125,14 +125,14 @@ func (s *Server) ImportFrom(ctx context.Context, name string, file []byte, keepE
 // ClientChanged audits a change by a messaging client. Its log lines have a category, so that they can be filtered out.
 func (s *Server) ClientChanged(i *core.Info, c topology.Change) { s.audit.RecordClient(i, c) }
 
-// Made is what the configuration of a node has made.
+// Made lists the objects that a node's configuration has created.
 type Made struct {
 	Definitions []topology.Command
 	Users       []auth.User
 	Permissions []auth.Permission
 }
 
-// Configured is audit for this node's configuration.
+// Configured audits the objects that this node's configuration has created.
 func (s *Server) Configured(m Made) {
 	c := api.ConfigurationCaller(s.cfg.Nodes.Self())
 	for _, made := range m.Definitions {

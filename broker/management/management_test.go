@@ -25,13 +25,13 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// world is a cluster of one node that is nothing but its definitions.
+// world is a fake cluster with one running node. Only its definitions are real.
 type world struct {
 	t      testing.TB
 	server *Server
 	log    bytes.Buffer
 
-	mu           sync.RWMutex // imports change much at the same time
+	mu           sync.RWMutex // imports make concurrent changes
 	top          *topology.Topology
 	users        map[string]auth.User
 	limits       map[string]map[string]int64
@@ -41,30 +41,30 @@ type world struct {
 	consumers    []Consumer
 	channels     []Channel
 	amqpSessions []Session
-	all          []observe.Queue // what AllQueues answers, when set
+	all          []observe.Queue // the result of AllQueues, if set
 	closed       []string        // name, reason
 	node         Node
 	health       Health
 	place        Place
 	replicas     fakeReplicas
 	leaderless   bool  // no queue has a leader
-	unready      error // of what is defined all the same
+	unready      error // returned by Apply although the change is stored
 	groups       []GroupPlan
 	sight        Sight
 	browse       func(queue.ID, leader.Browse, string) (leader.Sight, error)
 	operated     []leader.Operation
 	maintained   []string
 	obeyed       []string
-	logged       atomic.Uint64 // lines, beside the first twelve
-	forgot       int           // how often its figures were
+	logged       atomic.Uint64 // log lines after the first 12
+	forgot       int           // number of statistics resets
 
-	described            int // how many connections were
-	placed, looked, told int // how many queues were placed, and looked at for their figures, and how many bytes nodes answered
-	heads                int // first messages that were read
+	described            int // number of connections described
+	placed, looked, told int // calls of Place, queues whose statistics were read, and bytes of node responses
+	heads                int // number of head messages read
 	elsewhere            func() error
-	lostOwner            string // one that is not found
+	lostOwner            string // an owner ID without a connection
 	balancer             fakeBalancer
-	rebalanced           int // how often it was told to
+	rebalanced           int // calls of Rebalance
 }
 
 func newWorld(t testing.TB) *world {
@@ -104,8 +104,7 @@ func newWorld(t testing.TB) *world {
 	return w
 }
 
-// View lets nobody look at the world within a look: on a node a change that waits would
-// keep both from their end.
+// View takes the exclusive lock, so that nested calls deadlock. On a real node, they would if a change were waiting.
 func (w *world) View(look func(*topology.Topology)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -118,7 +117,7 @@ func (w *world) Apply(_ context.Context, c topology.Command) (topology.Result, e
 	return r, cmp.Or(err, w.unready)
 }
 
-// Current hears of what has happened elsewhere.
+// Current applies the changes made on other nodes.
 func (w *world) Current(context.Context) error {
 	if w.elsewhere == nil {
 		return nil
@@ -204,7 +203,7 @@ func (w *world) Place(q *topology.Queue) Place {
 	w.placed++
 	if q.ID%2 == 0 {
 		p := w.place
-		p.Leader = "n2" // which does not answer
+		p.Leader = "n2" // n2 does not respond
 		return p
 	}
 	return w.place
@@ -243,7 +242,7 @@ func (w *world) Operate(_ context.Context, id queue.ID, o leader.Operation) (lea
 func (w *world) Self() string        { return "n1" }
 func (w *world) Groups() []GroupPlan { return w.groups }
 func (w *world) Names() []string {
-	w.mu.RLock() // as a node does
+	w.mu.RLock() // a real node takes this lock too
 	defer w.mu.RUnlock()
 	return []string{"n1", "n2"}
 }
@@ -256,7 +255,7 @@ func (w *world) rewire() {
 	}
 }
 
-// do sends a request; "METHOD path body".
+// do sends a request of the form "METHOD path body" with full access.
 func (w *world) do(request string) (int, string) {
 	w.t.Helper()
 	method, rest, _ := strings.Cut(request, " ")
@@ -266,7 +265,7 @@ func (w *world) do(request string) (int, string) {
 	return rec.Code, strings.TrimSpace(rec.Body.String())
 }
 
-// step is a request and its answer; want is the body, or a part of it.
+// step is a request and its expected response. want is a substring of the body.
 type step struct {
 	request string
 	code    int
@@ -315,7 +314,7 @@ func TestVHosts(t *testing.T) {
 	}
 }
 
-// A user may come with limits, and with permissions when it is new.
+// The body of a user may include limits. Its permissions apply only to a new user.
 func TestUsersComeWithWhatTheyMay(t *testing.T) {
 	w := newWorld(t)
 	const all = `{"configure":".*","write":".*","read":".*"}`
@@ -358,13 +357,13 @@ func TestUsers(t *testing.T) {
 		{"DELETE /api/users/u", 204, ""},
 	})
 	if u := w.users["v"]; u.CheckPassword("") || u.CheckPassword("secret") {
-		t.Error("a hash that nobody knows the password of was matched")
+		t.Error("a password matched an unrelated hash")
 	}
 	if want := []string{"c1: user 'u' is deleted"}; !slices.Equal(w.closed, want) {
 		t.Errorf("closed %q, want %q", w.closed, want)
 	}
 	if log := w.log.String(); strings.Contains(log, "secret") || strings.Contains(log, "AQIDBAUG") {
-		t.Errorf("the audit tells secrets: %s", log)
+		t.Errorf("the audit log contains secrets: %s", log)
 	} else if n := strings.Count(log, "msg=audit who=local from=\"control socket\" what=user."); n != 4 {
 		t.Errorf("%d audit lines, want 4: %s", n, log)
 	}
@@ -474,7 +473,7 @@ func TestQueues(t *testing.T) {
 			`"message_bytes":70,"message_bytes_ready":50,"message_bytes_unacknowledged":20,"message_bytes_persistent":70,"message_bytes_ram":0,` +
 			`"consumers":1,"consumer_capacity":0,"consumer_utilisation":0,"memory":1152,"head_message_timestamp":1700000000,` +
 			`"message_stats":{"ack":3,"ack_details":{"rate":1},"deliver":9,"deliver_details":{"rate":1},"deliver_get":10,`},
-		{"GET /api/queues/%2F/q2?", 200, `"state":"down"`}, // its leader does not answer
+		{"GET /api/queues/%2F/q2?", 200, `"state":"down"`}, // its leader does not respond
 		{"GET /api/queues?columns=name,messages,state", 200, `[{"messages":7,"name":"q1","state":"running"},{"name":"q2","state":"down"},`},
 		{"GET /api/queues/v", 404, objectNotFound},
 		{"GET /api/queues/%2F?page=1&page_size=2&columns=name", 200,

@@ -8,21 +8,20 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
-// Memory says what a node's memory is for: RabbitMQ's classes, as far as Go's runtime tells
-// anything of their kind. The others are 0.
+// Memory is a node's memory use in the RabbitMQ categories that have an equivalent in Go's runtime.
 type Memory struct {
 	Node string `json:"node"`
 
 	Binary              uint64 `json:"binary"`               // objects on the heap: messages, buffers, definitions
 	OtherProc           uint64 `json:"other_proc"`           // stacks
-	OtherSystem         uint64 `json:"other_system"`         // the runtime's own
-	AllocatedUnused     uint64 `json:"allocated_unused"`     // the heap's free room
-	ReservedUnallocated uint64 `json:"reserved_unallocated"` // what the kernel counts beside all that
+	OtherSystem         uint64 `json:"other_system"`         // runtime overhead
+	AllocatedUnused     uint64 `json:"allocated_unused"`     // free space in the heap
+	ReservedUnallocated uint64 `json:"reserved_unallocated"` // the rest of the resident set
 	Total               uint64 `json:"rss"`
 	Allocated           uint64 `json:"allocated"`
 }
 
-// memoryClasses are those of RabbitMQ that nothing here is like.
+// memoryClasses lists the RabbitMQ categories without an equivalent. They are reported as 0.
 var memoryClasses = []string{
 	"connection_readers", "connection_writers", "connection_channels", "connection_other", "queue_procs", "quorum_queue_procs",
 	"stream_queue_procs", "stream_queue_replica_reader_procs", "stream_queue_coordinator_procs", "plugins", "metadata_store",
@@ -40,7 +39,7 @@ func (m *Memory) classes() map[string]any {
 	return all
 }
 
-// nodeMemory is /api/nodes/{node}/memory, in bytes or in parts of a hundred.
+// nodeMemory serves a node's memory breakdown in bytes, or in percent if relative is set.
 func (s *nodeAPI) nodeMemory(relative bool) api.Handler {
 	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
 		for _, m := range nodequery.Collect[Memory](r.Context(), s.peers, nodequery.Request{Kind: nodequery.Memory}) {
@@ -63,7 +62,7 @@ func (s *nodeAPI) nodeMemory(relative bool) api.Handler {
 	}
 }
 
-// nodeTables is /api/nodes/{node}/memory/ets and what is below it: a node has no tables of Erlang's.
+// nodeTables reports that the node has no Erlang ETS tables.
 func (s *nodeAPI) nodeTables(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if err := s.checkNode(p); err != nil {
 		return err
@@ -71,7 +70,7 @@ func (s *nodeAPI) nodeTables(w http.ResponseWriter, r *http.Request, p api.Param
 	return api.ReplyOne(w, r, map[string]string{"ets_tables_memory": "no_tables"})
 }
 
-// percentage is at least 1 of what is there, as in RabbitMQ.
+// percentage returns at least 1 for a nonzero part, as in RabbitMQ.
 func percentage(part, total uint64) int {
 	if part == 0 || total == 0 {
 		return 0

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// withBroker gives a world the definitions of a broker that takes messages.
+// withBroker returns a world that is backed by a test broker, so that it can publish and get messages.
 func withBroker(t *testing.T) (*world, *coretest.Broker) {
 	t.Helper()
 	w, b := newWorld(t), coretest.New(t)

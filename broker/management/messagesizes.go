@@ -8,14 +8,14 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// class are the messages of which a figure is larger than in the class before, and at most so large.
+// class is a histogram bucket. It counts the messages above the previous bucket's bound, up to AtMost.
 type class struct {
-	AtMost   *uint64 `json:"at_most"` // null: there is no bound
+	AtMost   *uint64 `json:"at_most"` // null in the last bucket
 	Messages uint64  `json:"messages"`
-	Percent  float64 `json:"percent"` // of all
+	Percent  float64 `json:"percent"` // share of all messages
 }
 
-// classesOf puts numbers of messages to the bounds of their classes; the last has none.
+// classesOf builds a histogram from counts and upper bounds. The last bucket is unbounded.
 func classesOf(counts, bounds []uint64) []class {
 	list, all := make([]class, len(counts)), uint64(0)
 	for i, n := range counts {
@@ -33,7 +33,7 @@ func classesOf(counts, bounds []uint64) []class {
 	return list
 }
 
-// messageSizes are those, in bytes, of the messages that clients have published, on all nodes since they have started.
+// messageSizes serves a histogram of the sizes in bytes of all messages published since the nodes started.
 func (s *overviewAPI) messageSizes(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	sum := clusterTotals(r.Context(), s.peers, stats.Ranges{}).Sizes
 	return api.ReplyList(w, r, classesOf(sum.Classes[:], stats.SizeBounds[:]))

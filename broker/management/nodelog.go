@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	logLines    = 50 // that are shown where nobody says how many, as by RabbitMQ's log_tail
+	logLines    = 50 // default number of lines, as in RabbitMQ's log_tail
 	logLinesMax = 10_000
 )
 
 // logJSON is the end of a node's log.
 type logJSON struct {
 	Lines []string `json:"lines"` // the oldest first
-	Next  uint64   `json:"next"`  // with it as "after" the answer has what came since
+	Next  uint64   `json:"next"`  // pass it as "after" to get the following lines
 }
 
 func (s *nodeAPI) localLog(after uint64, most int) logJSON {
@@ -27,13 +27,13 @@ func (s *nodeAPI) localLog(after uint64, most int) logJSON {
 	return j
 }
 
-// nodeLog is the end of a node's log, from any node.
+// nodeLog serves the tail of any node's log.
 func (s *nodeAPI) nodeLog(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	query := r.URL.Query()
-	after, wrong1 := api.QueryNumber(query, "after", 0, 1<<63)
-	lines, wrong2 := api.QueryNumber(query, "lines", logLines, logLinesMax)
-	if wrong1+wrong2 != "" {
-		return api.BadRequest(cmp.Or(wrong1, wrong2))
+	after, badAfter := api.QueryNumber(query, "after", 0, 1<<63)
+	lines, badLimit := api.QueryNumber(query, "lines", logLines, logLinesMax)
+	if badAfter+badLimit != "" {
+		return api.BadRequest(cmp.Or(badAfter, badLimit))
 	}
 	for _, j := range nodequery.Collect[logJSON](r.Context(), s.peers, nodequery.Request{Kind: nodequery.Log, Name: p["node"], After: after, Lines: int(lines)}) {
 		query.Set("after", strconv.FormatUint(j.Next, 10))

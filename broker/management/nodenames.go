@@ -5,15 +5,15 @@ import (
 	"strings"
 )
 
-// IsCalled tells whether a node is meant by a name: its own, or one that differs only in what
-// one of both lacks, as rabbit@host differs from host.
+// IsCalled reports whether name refers to node. Either may omit the domain or the prefix, so host matches rabbit@host.
 func IsCalled(node, name string) bool {
 	nodeUser, nodeHost, nodeAt := cutName(node)
 	user, host, at := cutName(name)
-	return node == name || ((nodeUser == user || !nodeAt || !at) && SameHost(nodeHost, host))
+	samePrefix := nodeUser == user || !nodeAt || !at
+	return node == name || (samePrefix && SameHost(nodeHost, host))
 }
 
-// cutName parts rabbit@host; a name without an @ is a host's.
+// cutName splits rabbit@host. A name without @ is a host name.
 func cutName(name string) (user, host string, at bool) {
 	if user, host, at = strings.Cut(name, "@"); !at {
 		return "", name, false
@@ -21,7 +21,7 @@ func cutName(name string) (user, host string, at bool) {
 	return user, host, true
 }
 
-// SameHost tells whether two names are one machine's, of which either may lack the domain.
+// SameHost reports whether two host names are equal. Either may omit the domain.
 func SameHost(a, b string) bool {
 	shortA, domainA, _ := strings.Cut(a, ".")
 	shortB, domainB, _ := strings.Cut(b, ".")

@@ -74,7 +74,7 @@ func (s *nodeAPI) routes() []api.Route {
 	}
 }
 
-// Node is what a node says of itself.
+// Node is a node in listings.
 type Node struct {
 	Name           string     `json:"name"`
 	Type           string     `json:"type"`
@@ -92,7 +92,7 @@ type Node struct {
 	MemUsed        uint64     `json:"mem_used"`
 	MemLimit       uint64     `json:"mem_limit"`
 	MemAlarm       bool       `json:"mem_alarm"`
-	MemWatermark   string     `json:"mem_watermark"` // as it was set
+	MemWatermark   string     `json:"mem_watermark"` // as configured
 	MemTotal       uint64     `json:"mem_total"`
 	DiskFree       uint64     `json:"disk_free"`
 	DiskTotal      uint64     `json:"disk_total,omitempty"` // used plus free bytes
@@ -114,14 +114,14 @@ type Node struct {
 	DBDir          string    `json:"db_dir"`
 	AuthMechanisms []named   `json:"auth_mechanisms"`
 	ExchangeTypes  []named   `json:"exchange_types"`
-	Applications   []any     `json:"applications"` // Erlang's: there are none
+	Applications   []any     `json:"applications"` // Erlang applications; always empty
 	Contexts       []Context `json:"contexts"`
 	ClusterLinks   []any     `json:"cluster_links"`
 
-	More statsMap `json:"-"` // sampled figures, beside the others
+	More statsMap `json:"-"` // sampled statistics, encoded as top-level fields
 }
 
-// named is something that a node can do.
+// named is an authentication mechanism or an exchange type.
 type named struct {
 	Name        string `json:"name"`
 	Description string `json:"description"`
@@ -130,7 +130,7 @@ type named struct {
 
 type plainNode Node
 
-// MarshalJSON puts the sampled figures beside the others.
+// MarshalJSON encodes the entries of More as top-level fields.
 func (n Node) MarshalJSON() ([]byte, error) {
 	b, err := json.Marshal(plainNode(n))
 	if err != nil || len(n.More) == 0 {
@@ -146,10 +146,10 @@ func (n Node) MarshalJSON() ([]byte, error) {
 	return append(append(b[:len(b)-1], ','), rest[1:]...), err
 }
 
-// alsoInNode are the sampled figures that Node has as they stand.
+// alsoInNode lists the sampled statistics that also have a field in Node.
 var alsoInNode = []string{"mem_used", "fd_used", "proc_used", "disk_free"}
 
-// UnmarshalJSON takes them apart again.
+// UnmarshalJSON collects the sampled statistics in More.
 func (n *Node) UnmarshalJSON(b []byte) error {
 	if err := json.Unmarshal(b, (*plainNode)(n)); err != nil {
 		return err
@@ -171,30 +171,30 @@ func (n *Node) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// Listener is where a node can be reached.
+// Listener is an address on which a node accepts connections.
 type Listener struct {
 	Node      string `json:"node"`
 	Protocol  string `json:"protocol"` // amqp, amqp/ssl, clustering
 	IPAddress string `json:"ip_address"`
 	Port      int    `json:"port"`
-	// Options are an object, or an empty list where there are none to tell: so RabbitMQ writes them.
+	// Options is an object, or an empty list if there are no options, as in RabbitMQ.
 	Options any `json:"socket_opts"`
 
-	CertFile, CACertFile string `json:"-"` // with TLS
+	CertFile, CACertFile string `json:"-"` // set for TLS listeners
 }
 
-// Context is something that a node serves over HTTP.
+// Context is an HTTP service of a node.
 type Context struct {
 	Node        string `json:"node"`
 	Description string `json:"description"`
 	Path        string `json:"path"`
 	IP          string `json:"ip"`
 	Port        string `json:"port"`
-	TLS         any    `json:"ssl_opts"`    // an object of its files, or an empty list, as with Listener.Options
-	Options     string `json:"cowboy_opts"` // of its server, as an Erlang term
+	TLS         any    `json:"ssl_opts"`    // an object with the TLS files, or an empty list
+	Options     string `json:"cowboy_opts"` // HTTP server options, as an Erlang term
 }
 
-// localNode is this one, with its samples.
+// localNode describes this node, with its samples.
 func (s *nodeAPI) localNode(ctx context.Context, r *stats.Ranges) Node {
 	n, now := s.local.Node()
 	for _, name := range auth.DefaultMechanisms() {
@@ -211,7 +211,7 @@ func (s *nodeAPI) localNode(ctx context.Context, r *stats.Ranges) Node {
 	return n
 }
 
-// fill makes lists of those that there are none of: clients do not expect null.
+// fill replaces nil lists with empty ones, because clients do not expect null.
 func (n *Node) fill() {
 	fillList(&n.Partitions, &n.EnabledPlugins, &n.ConfigFiles, &n.LogFiles)
 	fillList(&n.Applications, &n.ClusterLinks)
@@ -228,11 +228,11 @@ func fillList[T any](lists ...*[]T) {
 	}
 }
 
-// allNodes are all nodes of the cluster by name; one that does not answer is not running.
+// allNodes returns the cluster's nodes sorted by name. A node that does not respond is reported as not running.
 func (s *nodeAPI) allNodes(ctx context.Context) []Node { return s.sampledNodes(ctx, stats.Ranges{}) }
 
-func (s *nodeAPI) sampledNodes(ctx context.Context, asked stats.Ranges) []Node {
-	list := nodequery.Collect[Node](ctx, s.peers, nodequery.Request{Kind: nodequery.Node, Ranges: asked})
+func (s *nodeAPI) sampledNodes(ctx context.Context, sampling stats.Ranges) []Node {
+	list := nodequery.Collect[Node](ctx, s.peers, nodequery.Request{Kind: nodequery.Node, Ranges: sampling})
 	for _, name := range s.nodes.Names() {
 		if !slices.ContainsFunc(list, func(n Node) bool { return n.Name == name }) {
 			n := Node{Name: name, Type: "disc"}
@@ -245,19 +245,19 @@ func (s *nodeAPI) sampledNodes(ctx context.Context, asked stats.Ranges) []Node {
 }
 
 func (s *nodeAPI) listNodes(w http.ResponseWriter, r *http.Request, _ api.Params) error {
-	asked, err := ranges(r)
+	sampling, err := ranges(r)
 	if err != nil {
 		return err
 	}
-	return api.ReplyList(w, r, s.sampledNodes(r.Context(), asked))
+	return api.ReplyList(w, r, s.sampledNodes(r.Context(), sampling))
 }
 
 func (s *nodeAPI) getNode(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	asked, err := ranges(r)
+	sampling, err := ranges(r)
 	if err != nil {
 		return err
 	}
-	for _, n := range s.sampledNodes(r.Context(), asked) {
+	for _, n := range s.sampledNodes(r.Context(), sampling) {
 		if n.Name == p["node"] {
 			return api.ReplyOne(w, r, n)
 		}

@@ -12,9 +12,9 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// The world's figures: queues with odd numbers are led at its one node.
+// This file fakes the world's statistics. Its node leads the queues with odd IDs.
 
-// AskAll asks the node, and another that is of a version that nobody knows.
+// AskAll returns the node's response, and a response from a node of an unknown version.
 func (w *world) AskAll(ctx context.Context, question []byte) [][]byte {
 	answer := w.server.Answer(ctx, question)
 	w.told += len(answer)
@@ -35,7 +35,7 @@ func (w *world) figures(id queue.ID, r *stats.Ranges) observe.Queue {
 	return q
 }
 
-// moved has every figure grow by one a second.
+// moved returns statistics in which every value grows by 1 per second.
 func (w *world) moved(s stats.Schema, now []uint64, r *stats.Ranges) stats.Figures {
 	h := new(stats.History)
 	for second := range int64(11) {
@@ -89,7 +89,7 @@ func (w *world) AllQueues(ctx context.Context) []observe.Queue {
 }
 
 func (w *world) Values(ctx context.Context, ages bool, of func(uint64, *leader.Figures) float64) []leader.Value {
-	var f leader.Figures // one for all
+	var f leader.Figures // reused for all queues
 	return w.values(ctx, func(q *observe.Queue) float64 {
 		f = q.Figures
 		if !ages {
@@ -161,7 +161,7 @@ func (w *world) Machine(_ context.Context, now []uint64, r *stats.Ranges) stats.
 	return w.moved(observe.NodeSchema, now, r)
 }
 
-// local is what the node serves.
+// local implements Local.
 type local struct{ *world }
 
 func (w local) Connections(name string, _ int64, _ *stats.Ranges) []Connection {

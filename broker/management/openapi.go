@@ -23,8 +23,7 @@ func (s *documentAPI) routes() []api.Route {
 	}
 }
 
-// openAPI describes the whole API in OpenAPI 3.1: what is in it comes from the table of routes,
-// from usages and from the types of the answers, so that no route can be missing.
+// openAPI generates an OpenAPI 3.1 document from the route tables, so that no route can be missing.
 func (s *documentAPI) openAPI(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
 	paths, named := make(map[string]object), make(schemas)
 	for _, r := range s.gate.Endpoints() {
@@ -50,7 +49,7 @@ func (s *documentAPI) openAPI(w http.ResponseWriter, _ *http.Request, _ api.Para
 	})
 }
 
-// anyRefusal has what may be the answer to any request.
+// anyRefusal describes the error responses that any route can return.
 var anyRefusal = map[int]string{
 	http.StatusBadRequest:         "The request is malformed or invalid.",
 	http.StatusUnauthorized:       "The credentials are missing or wrong, or the user lacks a tag or a permission.",
@@ -71,7 +70,6 @@ func refusalsIn(named schemas) object {
 
 var notWord = regexp.MustCompile(`\W+`)
 
-// operation describes one method of a path.
 func describeOperation(r *api.Endpoint, named schemas) object {
 	o := object{
 		"operationId": strings.ToLower(r.Method) + strings.TrimSuffix(notWord.ReplaceAllString(strings.TrimPrefix(r.Pattern, "/api"), "_"), "_"),
@@ -136,12 +134,12 @@ func responsesOf(r *api.Endpoint, named schemas) object {
 	return list
 }
 
-// inMedia is a body of a media type; "" is JSON.
+// inMedia returns an OpenAPI content object. The default media type is JSON.
 func inMedia(media string, schema object) object {
 	return object{cmp.Or(media, "application/json"): object{"schema": schema}}
 }
 
-// members is the schema of a request's body; nil: it has none.
+// bodySchema returns the schema of the request body, or nil if the endpoint takes none.
 func bodySchema(r *api.Endpoint) object {
 	if r.Body == "" {
 		return nil
@@ -177,5 +175,5 @@ func describeParameters() object {
 	return list
 }
 
-// tag is the kind of object that a path is about.
+// tagOf returns the OpenAPI tag of an endpoint, which is the path segment after /api.
 func tagOf(r *api.Endpoint) string { return strings.Split(r.Pattern, "/")[2] }

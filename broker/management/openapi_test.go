@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 )
 
-// apiDocument is the OpenAPI document as a program reads it.
+// apiDocument is the decoded OpenAPI document.
 type apiDocument map[string]any
 
 func documented(t *testing.T, w *world) (d apiDocument) {
@@ -26,7 +26,7 @@ func documented(t *testing.T, w *world) (d apiDocument) {
 	return d
 }
 
-// at follows a path of members; one that begins with # is a reference.
+// at returns the value at a path of keys, or at a reference that starts with #.
 func (d apiDocument) at(path ...string) any {
 	if ref, ok := strings.CutPrefix(path[0], "#/"); ok {
 		path = strings.Split(ref, "/")
@@ -44,7 +44,7 @@ func (d apiDocument) operation(r api.Endpoint) map[string]any {
 	return o
 }
 
-// parameters are the names of an operation's, with where they stand.
+// parameters returns the location and name of each parameter of an operation.
 func (d apiDocument) parameters(operation map[string]any) (list []string) {
 	for _, v := range operation["parameters"].([]any) {
 		p := v.(map[string]any)
@@ -56,7 +56,7 @@ func (d apiDocument) parameters(operation map[string]any) (list []string) {
 	return list
 }
 
-// misfit says what of a value is not as a schema has it: a member that it does not name is wrong, too.
+// misfit describes how a value violates a schema. An undeclared field is a violation too.
 func (d apiDocument) misfit(schema map[string]any, v any, where string) string {
 	if ref, ok := schema["$ref"].(string); ok {
 		referred, _ := d.at(ref).(map[string]any)
@@ -115,7 +115,7 @@ func (d apiDocument) misfitOfObject(schema, v map[string]any, where string) stri
 	return ""
 }
 
-// What the specification of OpenAPI 3.1 wants of a document, as far as this one goes.
+// This checks the rules of OpenAPI 3.1 for the features that the document uses.
 func TestTheDocumentIsOpenAPIAndHasEveryRoute(t *testing.T) {
 	w := newWorld(t)
 	d := documented(t, w)
@@ -155,7 +155,7 @@ func TestTheDocumentIsOpenAPIAndHasEveryRoute(t *testing.T) {
 			t.Errorf("%s %s has a parameter twice: %v", r.Method, r.Pattern, parameters)
 		}
 		if r.Method == http.MethodGet && r.Response == nil {
-			t.Errorf("%s does not say what it answers", r.Pattern)
+			t.Errorf("%s declares no response type", r.Pattern)
 		}
 	}
 	for name := range api.QueryParameters {
@@ -170,7 +170,7 @@ func (d apiDocument) checkReferences(t *testing.T, v any) {
 	switch v := v.(type) {
 	case map[string]any:
 		if ref, ok := v["$ref"].(string); ok && d.at(ref) == nil {
-			t.Errorf("%s leads nowhere", ref)
+			t.Errorf("unresolved reference %s", ref)
 		}
 		for _, one := range v {
 			d.checkReferences(t, one)
@@ -202,7 +202,7 @@ func TestAnswersFitTheirSchemas(t *testing.T) {
 			}
 			v, err := spec.ParseJSON([]byte(body))
 			if err != nil || response == nil {
-				t.Errorf("%s: %d is not foreseen: %v %s", path, code, err, body)
+				t.Errorf("%s: %d is not documented: %v %s", path, code, err, body)
 				continue
 			}
 			schema := response["content"].(map[string]any)["application/json"].(map[string]any)["schema"].(map[string]any)
@@ -213,7 +213,7 @@ func TestAnswersFitTheirSchemas(t *testing.T) {
 	}
 }
 
-// What takes a group of parameters refuses them when they make no sense; what does not passes them over.
+// A route rejects invalid values of its documented parameters, and ignores the other parameters.
 func TestRoutesTakeTheParametersThatTheDocumentHas(t *testing.T) {
 	w := populatedWorld(t)
 	d := documented(t, w)
@@ -235,8 +235,7 @@ func TestRoutesTakeTheParametersThatTheDocumentHas(t *testing.T) {
 	}
 }
 
-// What a route takes as a body it refuses when it is no JSON, when it lacks what has to be there, and
-// when a member is of another type than the document has it.
+// A route with a documented body rejects invalid JSON, missing required fields and fields of the wrong type.
 func TestRoutesTakeTheBodiesThatTheDocumentHas(t *testing.T) {
 	good := map[string]any{
 		"boolean": true, "integer": 1, "array": []any{}, "object": map[string]any{}, "string": "string",
@@ -283,7 +282,7 @@ func TestRoutesTakeTheBodiesThatTheDocumentHas(t *testing.T) {
 		}
 		for name := range properties {
 			wrong := maps.Clone(whole)
-			if wrong[name] = bad[kindOf(name)]; wrong[name] == nil { // it may be anything
+			if wrong[name] = bad[kindOf(name)]; wrong[name] == nil { // the field accepts any type
 				continue
 			}
 			if name == "hashing_algorithm" {

@@ -39,7 +39,7 @@ func (s *overviewAPI) routes() []api.Route {
 	}
 }
 
-// overviewJSON is the cluster at a glance. RabbitMQ's clients insist on most of it.
+// overviewJSON summarizes the cluster. RabbitMQ's clients require most of its fields.
 type overviewJSON struct {
 	ManagementVersion string            `json:"management_version"`
 	RatesMode         string            `json:"rates_mode"`
@@ -71,17 +71,17 @@ type activityJSON struct {
 	MessageStats statsMap    `json:"message_stats"`
 	ChurnRates   statsMap    `json:"churn_rates"`
 	QueueTotals  lengthsJSON `json:"queue_totals"`
-	EventQueue   int         `json:"statistics_db_event_queue"` // nothing waits to be counted
+	EventQueue   int         `json:"statistics_db_event_queue"` // always 0
 }
 
-// nodeListenersJSON is for callers who may know of all nodes.
+// nodeListenersJSON is shown only to callers with the monitoring tag.
 type nodeListenersJSON struct {
 	Listeners []Listener `json:"listeners"`
 	Contexts  []Context  `json:"contexts"`
 }
 
-// retentionJSON are the ages that samples are kept for, in seconds. Detailed ones would be of
-// what single channels do with single queues: there are none.
+// retentionJSON holds the retention periods of samples in seconds. Detailed is empty, because Warren keeps no samples
+// per pair of channel and queue.
 type retentionJSON struct {
 	Global   []int64 `json:"global"`
 	Basic    []int64 `json:"basic"`
@@ -97,7 +97,7 @@ type objectTotals struct {
 }
 
 func (s *overviewAPI) overview(w http.ResponseWriter, r *http.Request, _ api.Params) error {
-	asked, err := ranges(r)
+	sampling, err := ranges(r)
 	if err != nil {
 		return err
 	}
@@ -113,13 +113,13 @@ func (s *overviewAPI) overview(w http.ResponseWriter, r *http.Request, _ api.Par
 		DisableStats: query.Get("disable_stats") == "true", EnableQueueTotals: query.Get("enable_queue_totals") == "true",
 	}
 	visible := s.defs.VHosts(caller.CanSeeVHost)
-	sum := clusterTotals(ctx, s.peers, asked)
+	sum := clusterTotals(ctx, s.peers, sampling)
 	o.ObjectTotals = s.countObjects(ctx, visible, &sum)
 	if !o.DisableStats {
-		a := &activityJSON{ChurnRates: statsOf(stats.ChurnSchema, &sum.Churn, &asked, stats.Lengths)}
+		a := &activityJSON{ChurnRates: statsOf(stats.ChurnSchema, &sum.Churn, &sampling, stats.Lengths)}
 		all := sum.of(visible)
-		a.QueueTotals = showLengths(stats.LengthSchema, &all.Lengths, &asked)
-		a.MessageStats = messageStats(&all, &asked)
+		a.QueueTotals = showLengths(stats.LengthSchema, &all.Lengths, &sampling)
+		a.MessageStats = messageStats(&all, &sampling)
 		o.activityJSON = a
 	}
 	if caller.CanMonitor() {
@@ -146,7 +146,7 @@ func exchangeTypes() (list []named) {
 	return list
 }
 
-// totals are the figures of the whole cluster.
+// totals holds cluster-wide statistics.
 type totals struct {
 	VHosts      map[string]*observe.VHost
 	Churn       stats.Figures
@@ -156,10 +156,10 @@ type totals struct {
 	Sizes       stats.SizeTally
 }
 
-// totals adds up what the nodes say.
-func clusterTotals(ctx context.Context, peers nodequery.Client, asked stats.Ranges) totals {
+// clusterTotals sums the statistics of all nodes.
+func clusterTotals(ctx context.Context, peers nodequery.Client, sampling stats.Ranges) totals {
 	sum := totals{VHosts: make(map[string]*observe.VHost)}
-	for _, a := range peers.Query(ctx, nodequery.Request{Kind: nodequery.Totals, Ranges: asked}) {
+	for _, a := range peers.Query(ctx, nodequery.Request{Kind: nodequery.Totals, Ranges: sampling}) {
 		t := &a.Totals
 		sum.Churn.Add(&t.Churn)
 		sum.Connections += t.Connections
@@ -178,7 +178,7 @@ func clusterTotals(ctx context.Context, peers nodequery.Client, asked stats.Rang
 	return sum
 }
 
-// of adds up some vhosts.
+// of sums the statistics of the given virtual hosts.
 func (t *totals) of(vhosts []string) (sum observe.VHost) {
 	for _, name := range vhosts {
 		if v := t.VHosts[name]; v != nil {
@@ -188,7 +188,7 @@ func (t *totals) of(vhosts []string) (sum observe.VHost) {
 	return sum
 }
 
-// countObjects counts what the caller may know of.
+// countObjects counts the objects that the caller may see.
 func (s *overviewAPI) countObjects(ctx context.Context, vhosts []string, all *totals) objectTotals {
 	n := objectTotals{Connections: all.Connections, Channels: all.Channels, Consumers: all.Consumers}
 	s.defs.View(func(t *topology.Topology) {

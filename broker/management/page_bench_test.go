@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// manyQueues is a world of so many, which were not declared in the order of their names.
+// manyQueues returns a world with count queues, declared out of name order.
 func manyQueues(b *testing.B, count int) *world {
 	w := newWorld(b)
 	for i := range count {
@@ -29,16 +29,16 @@ func (w *world) clearSnapshots() {
 	w.server.queues.snapshots.list = nil
 }
 
-// BenchmarkPageByLengths shows that the time goes with the length of the page, not with that of the list.
+// BenchmarkPageByLengths shows that the time depends on the page size, not on the length of the list.
 func BenchmarkPageByLengths(b *testing.B) {
 	for _, count := range []int{1000, 100_000} {
 		w := manyQueues(b, count)
-		w.do("PUT /api/vhosts/another") // so the list is a part of all
+		w.do("PUT /api/vhosts/another") // so that the list covers only some virtual hosts
 		for _, size := range []int{10, 100} {
 			b.Run(fmt.Sprintf("%d of %d", size, count), func(b *testing.B) {
 				b.ReportAllocs()
 				page := fmt.Sprintf("GET /api/queues/%%2F?page=%d&page_size=%d", count/size/2, size)
-				w.do(page) // the names are in order from now on
+				w.do(page) // builds the name index
 				for b.Loop() {
 					if code, body := w.do(page); code != 200 {
 						b.Fatal(body)
@@ -49,14 +49,14 @@ func BenchmarkPageByLengths(b *testing.B) {
 	}
 }
 
-// BenchmarkSortedPage asks for a page from the middle of a sorted or filtered list, of queues that engines serve: for the first
-// time, again after a publish to ten queues, and again after a queue has come.
+// BenchmarkSortedPage requests a page from the middle of a sorted or filtered list, with real engines. It measures the
+// first request, a request after publishing to ten queues, and a request after declaring a queue.
 func BenchmarkSortedPage(b *testing.B) {
 	for _, count := range []int{1000, 100_000} {
 		b.Run(fmt.Sprint(count), func(b *testing.B) {
 			w := newLedWorld(b)
 			queues := w.fill(count)
-			time.Sleep((stats.RateWindow + 3) * time.Second) // then their coming is in no rate
+			time.Sleep((stats.RateWindow + 3) * time.Second) // let the setup leave the rate window
 			changes := 0
 			for _, query := range sortQueries {
 				page := fmt.Sprintf("GET /api/queues?page=%d&page_size=10&%s", count/40, query)
@@ -87,8 +87,7 @@ func BenchmarkSortedPage(b *testing.B) {
 	}
 }
 
-// BenchmarkPageOf100000Queues is what the first page of a long list costs, in several orders, after
-// a queue has come, and when the names are not in order yet.
+// BenchmarkPageOf100000Queues measures the first page in several sort orders, after a declare, and without an index.
 func BenchmarkPageOf100000Queues(b *testing.B) {
 	w := manyQueues(b, 100_000)
 	for id := range queue.ID(100_000) {
@@ -96,14 +95,14 @@ func BenchmarkPageOf100000Queues(b *testing.B) {
 	}
 	for name, query := range map[string]string{
 		"ByName": "", "Filtered": "&name=-0000", "ByMessages": "&sort=messages&sort_reverse=true", "FewestMessages": "&sort=messages", "ByType": "&sort=type", "ByAge": "&sort=oldest_ready_at",
-		"ByPolicy": "&sort=effective_policy_definition.max-length", "ByDeliveryLimit": "&sort=delivery_limit", "ByArgument": "&sort=arguments.x-max-length", "Changed": "&sort=name", "Anew": "",
+		"ByPolicy": "&sort=effective_policy_definition.max-length", "ByDeliveryLimit": "&sort=delivery_limit", "ByArgument": "&sort=arguments.x-max-length", "Changed": "&sort=name", "ColdIndex": "",
 	} {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
-			w.do("GET /api/queues?page=1") // the names are in order from now on
+			w.do("GET /api/queues?page=1") // builds the name index
 			for i := 0; b.Loop(); i++ {
 				w.clearSnapshots()
-				if name == "Anew" {
+				if name == "ColdIndex" {
 					w.server.queues.index = queueIndex{}
 				}
 				if name == "Changed" {

@@ -68,7 +68,7 @@ func TestCallersAreToldWhoTheyAre(t *testing.T) {
 	w.server.cfg.Restrictions.Passwords = true
 	w.rewire()
 	if got := w.form("/api/login", "username=m&password=m"); !strings.Contains(got, api.BasicAuthDisabled) {
-		t.Errorf("where passwords count for nothing: %s", got)
+		t.Errorf("with passwords disabled: %s", got)
 	}
 }
 
@@ -101,11 +101,11 @@ func TestProtectedUsersAreNotChangedOverHTTP(t *testing.T) {
 	}
 	w.steps([]step{
 		{"GET /api/users?columns=name", 200, `[{"name":"admin"},{"name":"p"}]`},
-		{"DELETE /api/users/p", 204, ""}, // the command line may
+		{"DELETE /api/users/p", 204, ""}, // the control socket is exempt
 	})
 }
 
-// Null is what a script sends whose variable is not set.
+// A script sends null if its variable is not set.
 func TestAPasswordIsNotLostToNull(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("u", "")

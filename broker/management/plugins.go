@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 )
 
-// Plugin is one of RabbitMQ's whose work Warren does by itself.
+// Plugin describes a RabbitMQ plugin.
 type Plugin struct{ Name, Description string }
 
 // Plugins are the built-in plugins, which always run. Package cmd/plugins has the optional ones.
@@ -66,7 +66,7 @@ func UnsupportedPlugins() (list []Plugin) {
 	return list
 }
 
-// PluginNames are how RabbitMQ calls them.
+// PluginNames returns the names of the built-in plugins.
 func PluginNames() (names []string) {
 	for _, p := range Plugins() {
 		names = append(names, p.Name)

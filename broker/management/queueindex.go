@@ -10,12 +10,11 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// queueIndex has the names of all queues in order, so that a page of a long list costs no
-// more than the page.
+// queueIndex keeps all queue names sorted, so that the cost of a page does not depend on the number of queues.
 type queueIndex struct {
 	mu     sync.Mutex
-	list   []queueName // not changed once it was given out
-	count  int         // of the definitions that list was made of
+	list   []queueName // immutable once returned
+	count  int         // the topology's queue count when list was built
 	lastID queue.ID
 }
 
@@ -33,8 +32,8 @@ func (a queueName) compare(b queueName) int {
 	return strings.Compare(a.name, b.name)
 }
 
-// names are the queues that operators know of, by vhost and name. A queue that came has a new
-// number, and one that went is missing in the count: so whatever changed shows in these two.
+// names returns the listed queues, sorted by virtual host and name. A declare raises the last ID and a delete lowers
+// the count, so these two values reveal every change.
 func (x *queueIndex) names(t *topology.Topology) []queueName {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -42,18 +41,18 @@ func (x *queueIndex) names(t *topology.Topology) []queueName {
 	if x.list != nil && count == x.count && lastID == x.lastID {
 		return x.list
 	}
-	if lastID < x.lastID || uint64(lastID-x.lastID) > uint64(count) { // most are new
+	if lastID < x.lastID || uint64(lastID-x.lastID) > uint64(count) { // most queues are new, so rebuild the index
 		x.list, x.count, x.lastID = allNames(t), count, lastID
 		return x.list
 	}
-	came := make([]queueName, 0, lastID-x.lastID)
+	added := make([]queueName, 0, lastID-x.lastID)
 	for id := x.lastID + 1; id <= lastID; id++ {
 		if q := t.QueueByID(id); q != nil && !q.Hidden() && !topology.IsReplyQueue(q.Name) {
-			came = append(came, nameOfQueue(q))
+			added = append(added, nameOfQueue(q))
 		}
 	}
-	slices.SortFunc(came, queueName.compare)
-	x.list, x.count, x.lastID = merge(t, x.list, came), count, lastID
+	slices.SortFunc(added, queueName.compare)
+	x.list, x.count, x.lastID = merge(t, x.list, added), count, lastID
 	return x.list
 }
 
@@ -61,7 +60,7 @@ func allNames(t *topology.Topology) []queueName {
 	list := make([]queueName, 0, t.QueueCount())
 	for _, vhost := range t.VHosts() {
 		for _, q := range t.Queues(vhost) {
-			if !topology.IsReplyQueue(q.Name) { // no queue to RabbitMQ
+			if !topology.IsReplyQueue(q.Name) { // RabbitMQ does not list these as queues
 				list = append(list, nameOfQueue(q))
 			}
 		}
@@ -69,22 +68,22 @@ func allNames(t *topology.Topology) []queueName {
 	return list
 }
 
-// merge leaves out of old what is gone, and puts in what came.
-func merge(t *topology.Topology, old, came []queueName) []queueName {
-	list := make([]queueName, 0, len(old)+len(came))
+// merge drops the deleted queues from old and merges in the added ones.
+func merge(t *topology.Topology, old, added []queueName) []queueName {
+	list := make([]queueName, 0, len(old)+len(added))
 	for _, q := range old {
 		if t.QueueByID(q.id) == nil {
 			continue
 		}
-		for len(came) > 0 && came[0].compare(q) < 0 {
-			list, came = append(list, came[0]), came[1:]
+		for len(added) > 0 && added[0].compare(q) < 0 {
+			list, added = append(list, added[0]), added[1:]
 		}
 		list = append(list, q)
 	}
-	return append(list, came...)
+	return append(list, added...)
 }
 
-// within are those of some vhosts, which are in order. They are copied unless they are all, or of one.
+// within returns the queues of the given sorted virtual hosts. The result may share memory with all.
 func within(all []queueName, vhosts []string) []queueName {
 	parts, length := make([][]queueName, len(vhosts)), 0
 	for i, vhost := range vhosts {
@@ -100,7 +99,7 @@ func within(all []queueName, vhosts []string) []queueName {
 	return slices.Concat(parts...)
 }
 
-// inVHost cuts out those of a vhost.
+// inVHost returns the subslice with the queues of a virtual host.
 func inVHost(list []queueName, vhost string) []queueName {
 	first, _ := slices.BinarySearchFunc(list, vhost, func(q queueName, v string) int { return cmp.Compare(q.vhost, v) })
 	n, _ := slices.BinarySearchFunc(list[first:], vhost, func(q queueName, v string) int {

@@ -21,19 +21,19 @@ import (
 // page are then described, with current statistics.
 
 func (s *queueAPI) listQueues(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	asked, err := ranges(r)
+	sampling, err := ranges(r)
 	if err != nil {
 		return err
 	}
 	query := r.URL.Query()
 	if query.Get("page") != "" {
-		return s.pageQueues(w, r, p, asked)
+		return s.pageQueues(w, r, p, sampling)
 	}
-	ctx, sort, shown := r.Context(), query.Get("sort"), listOptionsOf(r, asked)
-	if _, isStatistic := nodequery.LookupColumn(sort, &asked); !isStatistic || (shown.figures && sort != nodequery.HeadColumn) {
+	ctx, sort, shown := r.Context(), query.Get("sort"), listOptionsOf(r, sampling)
+	if _, isStatistic := nodequery.LookupColumn(sort, &sampling); !isStatistic || (shown.statistics && sort != nodequery.HeadColumn) {
 		return api.ReplyList(w, r, s.describeQueues(ctx, s.queueNames(ctx, p), shown))
 	}
-	names, err := s.sortedQueueNames(ctx, sort, s.defs.Visible(ctx, p), asked) // the list itself may not have the column
+	names, err := s.sortedQueueNames(ctx, sort, s.defs.Visible(ctx, p), sampling) // the list itself may not have the column
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (s *queueAPI) listQueues(w http.ResponseWriter, r *http.Request, p api.Para
 	return api.Reply(w, api.Projected(s.describeQueues(ctx, names, shown), query.Get("columns")))
 }
 
-func (s *queueAPI) pageQueues(w http.ResponseWriter, r *http.Request, p api.Params, asked stats.Ranges) error {
+func (s *queueAPI) pageQueues(w http.ResponseWriter, r *http.Request, p api.Params, sampling stats.Ranges) error {
 	ctx, query := r.Context(), r.URL.Query()
 	match, err := api.NameFilter(ctx, query.Get("name"), query.Get("use_regex") == "true")
 	if err != nil {
@@ -51,7 +51,7 @@ func (s *queueAPI) pageQueues(w http.ResponseWriter, r *http.Request, p api.Para
 	if sort == "name" || sort == "vhost" {
 		sort = ""
 	}
-	names, err := s.sortedQueueNames(ctx, sort, s.defs.Visible(ctx, p), asked)
+	names, err := s.sortedQueueNames(ctx, sort, s.defs.Visible(ctx, p), sampling)
 	if err != nil {
 		return err
 	}
@@ -67,15 +67,14 @@ func (s *queueAPI) pageQueues(w http.ResponseWriter, r *http.Request, p api.Para
 		return err
 	}
 	names = api.PageItems(names, page, query.Get("sort_reverse") == "true")
-	return api.ReplyPage(w, r, page, s.describeQueues(ctx, names, listOptionsOf(r, asked)))
+	return api.ReplyPage(w, r, page, s.describeQueues(ctx, names, listOptionsOf(r, sampling)))
 }
 
-// queueNames are those that a list shows, by vhost and name. They are for reading only.
+// queueNames returns the visible queues, sorted by virtual host and name. The caller must not modify the result.
 func (s *queueAPI) queueNames(ctx context.Context, p api.Params) []queueName {
 	return within(s.allQueueNames(), s.defs.Visible(ctx, p))
 }
 
-// allQueueNames are those of all virtual hosts.
 func (s *queueAPI) allQueueNames() (all []queueName) {
 	s.defs.View(func(t *topology.Topology) { all = s.index.names(t) })
 	return all
@@ -83,32 +82,34 @@ func (s *queueAPI) allQueueNames() (all []queueName) {
 
 // listOptions selects what a list reports about each queue.
 type listOptions struct {
-	figures bool // all of them; else none, or
-	lengths bool // how many messages there are
-	ranges  stats.Ranges
-	// detailed has what RabbitMQ leaves out of lists, unless somebody asks for columns: since
-	// when a queue is idle.
+	statistics bool // include all statistics
+	lengths    bool // include message counts even without the other statistics
+	ranges     stats.Ranges
+	// detailed includes idle_since, which RabbitMQ omits from lists unless columns are requested.
 	detailed bool
 	heads    func(queues int) bool
 }
 
-// readsHeads tells whether messages are read for the timestamps of the first ones: when they are asked for, and for a page of
-// queues when all is, but not again and again for who watches it.
+// readsHeads reports whether to read head messages for their timestamps. They are read if that column is requested.
+// Without columns, they are read for up to a page of queues, except in event streams.
 func readsHeads(r *http.Request, queues int) bool {
 	columns := r.URL.Query().Get("columns")
-	return (columns == "" && queues <= api.MaxPageSize && !api.CallerOf(r.Context()).Watching) || slices.Contains(strings.Split(columns, ","), nodequery.HeadColumn)
+	if columns == "" {
+		return queues <= api.MaxPageSize && !api.CallerOf(r.Context()).Watching
+	}
+	return slices.Contains(strings.Split(columns, ","), nodequery.HeadColumn)
 }
 
-func listOptionsOf(r *http.Request, asked stats.Ranges) listOptions {
+func listOptionsOf(r *http.Request, sampling stats.Ranges) listOptions {
 	q := r.URL.Query()
 	return listOptions{
-		figures: q.Get("disable_stats") != "true", lengths: q.Get("enable_queue_totals") == "true", ranges: asked,
+		statistics: q.Get("disable_stats") != "true", lengths: q.Get("enable_queue_totals") == "true", ranges: sampling,
 		detailed: q.Get("columns") != "" || strings.TrimSuffix(r.URL.Path, "/") == "/api/queues/detailed",
 		heads:    func(queues int) bool { return readsHeads(r, queues) },
 	}
 }
 
-// describeQueues makes what a list shows. One that was deleted meanwhile is left out.
+// describeQueues builds the items of a list. It omits queues that have been deleted meanwhile.
 func (s *queueAPI) describeQueues(ctx context.Context, names []queueName, w listOptions) []queueJSON {
 	list, queues := make([]queueJSON, 0, len(names)), make([]topology.Queue, 0, len(names))
 	s.eachQueue(names, func(t *topology.Topology, _ int, q *topology.Queue) {
@@ -119,18 +120,18 @@ func (s *queueAPI) describeQueues(ctx context.Context, names []queueName, w list
 		ids[i] = queues[i].ID
 		s.place(&list[i], &queues[i])
 	}
-	if !w.figures && !w.lengths {
+	if !w.statistics && !w.lengths {
 		return list
 	}
-	ask := nodequery.Request{Kind: nodequery.Queues, Ranges: w.ranges, Heads: w.figures && w.heads(len(ids))}
-	if len(ids) > api.MaxPageSize && !w.ranges.Any() && !ask.Heads {
-		ask.Kind = nodequery.AllQueues
+	request := nodequery.Request{Kind: nodequery.Queues, Ranges: w.ranges, Heads: w.statistics && w.heads(len(ids))}
+	if len(ids) > api.MaxPageSize && !w.ranges.Any() && !request.Heads {
+		request.Kind = nodequery.AllQueues
 	}
-	s.addStats(ctx, list, ids, ask)
+	s.addStats(ctx, list, ids, request)
 	s.addOwners(ctx, list, queues)
 	for i := range list {
 		switch {
-		case !w.figures:
+		case !w.statistics:
 			list[i].queueStats = nil
 		case !w.detailed && list[i].queueStats != nil:
 			list[i].IdleSince = ""
@@ -141,16 +142,16 @@ func (s *queueAPI) describeQueues(ctx context.Context, names []queueName, w list
 
 // addStats queries the leaders of all queues at once. A queue whose leader does not respond is down. A queue that its
 // leader does not report is empty.
-func (s *queueAPI) addStats(ctx context.Context, list []queueJSON, ids []queue.ID, ask nodequery.Request) {
-	if ask.Kind == nodequery.Queues {
-		ask.Queues = ids
+func (s *queueAPI) addStats(ctx context.Context, list []queueJSON, ids []queue.ID, request nodequery.Request) {
+	if request.Kind == nodequery.Queues {
+		request.Queues = ids
 	}
 	known := make(map[queue.ID]*observe.Queue, len(list))
 	heads := make(map[queue.ID]int64)
 	publishers := 0
-	answered := make(map[string]bool)
-	for _, a := range s.peers.Query(ctx, ask) {
-		answered[a.Node] = true
+	responded := make(map[string]bool)
+	for _, a := range s.peers.Query(ctx, request) {
+		responded[a.Node] = true
 		maps.Copy(heads, a.Heads)
 		publishers += a.Publishers
 		for i := range a.Queues {
@@ -160,14 +161,14 @@ func (s *queueAPI) addStats(ctx context.Context, list []queueJSON, ids []queue.I
 	now := time.Now()
 	for i := range list {
 		q := known[ids[i]]
-		if q == nil && !answered[list[i].Node] {
+		if q == nil && !responded[list[i].Node] {
 			list[i].State = "down"
 			continue
 		}
 		if q == nil {
-			q = emptyQueueStats(&ask.Ranges)
+			q = emptyQueueStats(&request.Ranges)
 		}
-		list[i].setStats(q, &ask.Ranges, now)
+		list[i].setStats(q, &request.Ranges, now)
 		list[i].publishers = publishers
 		if stamp, has := heads[ids[i]]; has {
 			list[i].HeadTimestamp = &stamp
@@ -175,13 +176,13 @@ func (s *queueAPI) addStats(ctx context.Context, list []queueJSON, ids []queue.I
 	}
 }
 
-// emptyQueueStats is a queue whose figures have always been 0.
+// emptyQueueStats returns statistics whose values and samples are all 0.
 func emptyQueueStats(r *stats.Ranges) *observe.Queue {
 	q := new(observe.Queue)
 	if !r.Any() {
 		return q
 	}
-	zeros := make([]uint64, max(r[stats.Lengths].Count, r[stats.Rates].Count)) // for all columns
+	zeros := make([]uint64, max(r[stats.Lengths].Count, r[stats.Rates].Count)) // shared by all columns
 	for _, c := range stats.QueueSchema {
 		q.Sampled.Samples = append(q.Sampled.Samples, zeros[:r[c.Family].Count])
 	}
@@ -193,7 +194,7 @@ func (j *queueJSON) setStats(q *observe.Queue, r *stats.Ranges, now time.Time) {
 	lengths := showLengths(stats.QueueSchema, &q.Sampled, r)
 	j.lengthsJSON = &lengths
 	f := &queueStats{
-		DeadLetters: q.DeadLetters, LettersMove: detail(stats.QueueSchema, &q.Sampled, r, stats.DeadLetters), DeadBytes: q.DeadBytes,
+		DeadLetters: q.DeadLetters, DeadLettersDetails: detail(stats.QueueSchema, &q.Sampled, r, stats.DeadLetters), DeadBytes: q.DeadBytes,
 		Scheduled: q.Scheduled, Bytes: q.Bytes, ReadyBytes: q.Bytes - q.OutBytes, UnackedBytes: q.OutBytes,
 		Consumers: q.Consumers, Capacity: q.Served, Utilisation: q.Served, Memory: q.Memory(),
 		Messages:    statsOf(stats.QueueSchema, &q.Sampled, r, stats.Rates),
@@ -202,7 +203,7 @@ func (j *queueJSON) setStats(q *observe.Queue, r *stats.Ranges, now time.Time) {
 	}
 	f.messageGroupsJSON = showMessageGroups(q.GroupStats)
 	f.Messages["disk_writes"], f.Messages["disk_writes_details"] = f.Messages["publish"], f.Messages["publish_details"]
-	if j.Leader == "" { // in the memory of one node
+	if j.Leader == "" { // an unreplicated queue, held in memory
 		f.Messages["disk_writes"], f.Messages["disk_writes_details"] = 0, detail(stats.QueueSchema, &emptyQueueStats(r).Sampled, r, stats.Publishes)
 		resident := q.Resident()
 		f.InMemory, f.InMemoryReady, f.InMemoryOut, f.InMemorySize = resident.Ready+resident.Unacked, resident.Ready, resident.Unacked, resident.Bytes
@@ -216,12 +217,12 @@ func (j *queueJSON) setStats(q *observe.Queue, r *stats.Ranges, now time.Time) {
 	j.queueStats = f
 }
 
-// timestamp is a time as RabbitMQ 4 writes it.
+// timestamp formats a time as RabbitMQ 4 does.
 func timestamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000-07:00") }
 
-// userQueues are those that a user has declared, in the vhosts that the caller may enter.
+// userQueues lists the queues that a user has declared in the virtual hosts that the caller may access.
 func (s *queueAPI) userQueues(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	asked, err := ranges(r)
+	sampling, err := ranges(r)
 	if err != nil {
 		return err
 	}
@@ -231,10 +232,10 @@ func (s *queueAPI) userQueues(w http.ResponseWriter, r *http.Request, p api.Para
 			declared = append(declared, nameOfQueue(q))
 		}
 	})
-	return api.ReplyList(w, r, s.describeQueues(r.Context(), declared, listOptionsOf(r, asked)))
+	return api.ReplyList(w, r, s.describeQueues(r.Context(), declared, listOptionsOf(r, sampling)))
 }
 
-// addOwners says of exclusive queues whose they are.
+// addOwners fills in the owning connection of each exclusive queue.
 func (s *queueAPI) addOwners(ctx context.Context, list []queueJSON, queues []topology.Queue) {
 	var ids []string
 	for i := range queues {
@@ -248,7 +249,7 @@ func (s *queueAPI) addOwners(ctx context.Context, list []queueJSON, queues []top
 	}
 }
 
-// owners are connections by their ids; nobody is asked about none.
+// owners looks up connections by ID on all nodes.
 func (s *queueAPI) owners(ctx context.Context, ids []string) map[string]*ConnectionDetails {
 	if len(ids) == 0 {
 		return nil

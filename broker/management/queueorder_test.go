@@ -19,8 +19,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Whatever a page is, pages together are the whole list: sorted by the figure, equals by name,
-// and a falling order the same from its end.
+// For any page size, the pages add up to the full list, sorted by the statistic and then by name, or in reverse.
 func TestPagesByAFigureMakeTheWholeList(t *testing.T) {
 	w := newWorld(t)
 	if code, body := w.do("PUT /api/vhosts/v"); code != 201 {
@@ -76,7 +75,7 @@ func TestPagesByAFigureMakeTheWholeList(t *testing.T) {
 	}
 }
 
-// A page costs what it shows: queues that are on no page are neither described nor asked about.
+// Queues outside the page are neither described nor queried.
 func TestAPageCostsTheSameInALongList(t *testing.T) {
 	type cost struct{ placed, looked int }
 	costs := make(map[string][]cost)
@@ -104,13 +103,13 @@ func TestAPageCostsTheSameInALongList(t *testing.T) {
 		}
 	}
 	for order, c := range costs {
-		if c[0] != c[1] || c[1].placed > 14 || c[1].looked != 10 { // ten queues, and one of each group to know where it is
+		if c[0] != c[1] || c[1].placed > 14 || c[1].looked != 10 { // ten queues, plus one placement lookup per group
 			t.Errorf("%s: %+v in a list of 100, %+v in one of 5000", order, c[0], c[1])
 		}
 	}
 }
 
-// Whatever a list of queues is sorted by, its pages are sorted as the whole list, which is made of all that there is to say.
+// For every sort column, the pages have the same order as the unpaged list with all fields.
 func TestPagesAreInEveryOrderThatTheWholeListHas(t *testing.T) {
 	w := newWorld(t)
 	now := time.Now()
@@ -132,7 +131,7 @@ func TestPagesAreInEveryOrderThatTheWholeListHas(t *testing.T) {
 		if _, err := w.top.Apply(topology.DeclareQueue{Queue: q}); err != nil {
 			t.Fatal(err)
 		}
-		if i%2 == 1 { // it is led by a node that does not answer
+		if i%2 == 1 { // its leader does not respond
 			w.do("DELETE /api/queues/%2F/" + q.Name)
 			continue
 		}
@@ -148,7 +147,7 @@ func TestPagesAreInEveryOrderThatTheWholeListHas(t *testing.T) {
 	}
 	columns := []string{"arguments.x-delivery-limit", "effective_policy_definition.max-length", "owner_pid_details.name", "message_stats.publish", "message_stats.disk_writes", "messages_ready_details.rate", "none"}
 	for column := range api.FieldsOf(reflect.TypeFor[queueJSON]()) {
-		if column != "message_stats" { // which is no value
+		if column != "message_stats" { // an object, not a sortable value
 			columns = append(columns, column)
 		}
 	}
@@ -170,11 +169,11 @@ func TestPagesAreInEveryOrderThatTheWholeListHas(t *testing.T) {
 	}
 }
 
-// What is read or sampled for each queue orders a list of any length, also one that does not show it.
+// A list of any length can be sorted by head timestamps or averages, even if it does not show that column.
 func TestLongListsAreSortedByFirstMessagesAndAverages(t *testing.T) {
 	w := newWorld(t)
 	const length = 2*api.MaxPageSize + 1
-	for i := range length { // the first, which alone has a timestamp, is the last by name; later ones have had more messages
+	for i := range length { // only the first queue has a timestamp, and it is last by name; later queues have had more messages
 		if _, err := w.top.Apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: fmt.Sprintf("q%04d", length-i), Durable: true, Group: 1}}); err != nil {
 			t.Fatal(err)
 		}
@@ -192,7 +191,7 @@ func TestLongListsAreSortedByFirstMessagesAndAverages(t *testing.T) {
 	})
 }
 
-// First messages are read for one queue, for a page, or for who names the column; a long list costs no reads.
+// Head messages are read for one queue, for a page, or if the column is requested. A long list causes no reads.
 func TestFirstMessagesAreReadWhereSomebodyAsks(t *testing.T) {
 	w := newWorld(t)
 	const length = api.MaxPageSize + 1
@@ -218,7 +217,7 @@ func TestFirstMessagesAreReadWhereSomebodyAsks(t *testing.T) {
 	for query, want := range map[string]bool{"": false, "?columns=head_message_timestamp": true} {
 		r := httptest.NewRequest(http.MethodGet, "/api/queues"+query, nil)
 		if got := readsHeads(r.WithContext(api.WithCaller(t.Context(), &api.Caller{Watching: true})), 1); got != want {
-			t.Errorf("who watches %q has messages read: %v", query, got)
+			t.Errorf("watching %q reads messages: %v", query, got)
 		}
 	}
 }

@@ -88,7 +88,7 @@ type queueJSON struct {
 	Policy          *string        `json:"policy"`
 	OperatorPolicy  *string        `json:"operator_policy"`
 	EffectivePolicy map[string]any `json:"effective_policy_definition"`
-	DeliveryLimit   any            `json:"delivery_limit,omitempty"` // a number, or Erlang's word for none
+	DeliveryLimit   any            `json:"delivery_limit,omitempty"` // a number, or "unlimited"
 
 	Deduplication *deduplicationJSON `json:"deduplication,omitempty"`
 
@@ -100,28 +100,28 @@ type queueJSON struct {
 
 // queueStats are omitted when the queue's leader does not respond or the request disables statistics.
 type queueStats struct {
-	Persistent     uint64   `json:"messages_persistent"`
-	InMemory       uint64   `json:"messages_ram"`
-	InMemoryReady  uint64   `json:"messages_ready_ram"`
-	InMemoryOut    uint64   `json:"messages_unacknowledged_ram"`
-	Scheduled      uint64   `json:"messages_scheduled"`
-	DeadLetters    uint64   `json:"messages_dlx"`
-	LettersMove    details  `json:"messages_dlx_details"`
-	DeadBytes      uint64   `json:"message_bytes_dlx"`
-	Bytes          uint64   `json:"message_bytes"`
-	ReadyBytes     uint64   `json:"message_bytes_ready"`
-	UnackedBytes   uint64   `json:"message_bytes_unacknowledged"`
-	PersistentSize uint64   `json:"message_bytes_persistent"`
-	InMemorySize   uint64   `json:"message_bytes_ram"`
-	Consumers      int      `json:"consumers"`
-	Capacity       float64  `json:"consumer_capacity"`
-	Utilisation    float64  `json:"consumer_utilisation"`
-	Memory         uint64   `json:"memory"`
-	IdleSince      string   `json:"idle_since,omitempty"`
-	HeadTimestamp  *int64   `json:"head_message_timestamp"`    // of the first message, in seconds; see readsHeads
-	OldestReady    int64    `json:"oldest_ready_at,omitempty"` // when it was published, ms since 1970; 0: there is none
-	OldestUnacked  int64    `json:"oldest_unacknowledged_at,omitempty"`
-	Messages       statsMap `json:"message_stats"`
+	Persistent         uint64   `json:"messages_persistent"`
+	InMemory           uint64   `json:"messages_ram"`
+	InMemoryReady      uint64   `json:"messages_ready_ram"`
+	InMemoryOut        uint64   `json:"messages_unacknowledged_ram"`
+	Scheduled          uint64   `json:"messages_scheduled"`
+	DeadLetters        uint64   `json:"messages_dlx"`
+	DeadLettersDetails details  `json:"messages_dlx_details"`
+	DeadBytes          uint64   `json:"message_bytes_dlx"`
+	Bytes              uint64   `json:"message_bytes"`
+	ReadyBytes         uint64   `json:"message_bytes_ready"`
+	UnackedBytes       uint64   `json:"message_bytes_unacknowledged"`
+	PersistentSize     uint64   `json:"message_bytes_persistent"`
+	InMemorySize       uint64   `json:"message_bytes_ram"`
+	Consumers          int      `json:"consumers"`
+	Capacity           float64  `json:"consumer_capacity"`
+	Utilisation        float64  `json:"consumer_utilisation"`
+	Memory             uint64   `json:"memory"`
+	IdleSince          string   `json:"idle_since,omitempty"`
+	HeadTimestamp      *int64   `json:"head_message_timestamp"`    // in seconds; see readsHeads
+	OldestReady        int64    `json:"oldest_ready_at,omitempty"` // publish time in Unix ms; 0 if there is no such message
+	OldestUnacked      int64    `json:"oldest_unacknowledged_at,omitempty"`
+	Messages           statsMap `json:"message_stats"`
 
 	Duplicates       uint64 `json:"messages_deduplicated"`
 	DeduplicationIDs uint64 `json:"deduplication_ids"`
@@ -133,10 +133,10 @@ type queueStats struct {
 	*messageGroupsJSON
 
 	from       *observe.Queue
-	publishers int // of one that was asked about alone
+	publishers int // set only when a single queue is requested
 }
 
-// queueDetails are for who looks at one queue.
+// queueDetails holds the fields that only the response for a single queue has.
 type queueDetails struct {
 	ConsumerDetails []Consumer `json:"consumer_details"`
 	SingleActive    *string    `json:"single_active_consumer_tag"`
@@ -144,45 +144,45 @@ type queueDetails struct {
 
 	MissingDeadLetterExchange string `json:"missing_dead_letter_exchange,omitempty"`
 
-	// OpenFiles are the queue's own on each node, of which there are none: all share its log.
+	// OpenFiles is 0 for every node, because all queues share the node's log.
 	OpenFiles  map[string]int `json:"open_files,omitempty"`
-	Incoming   []any          `json:"incoming"`                  // by exchange: of RabbitMQ's rates mode "detailed" alone
-	Deliveries []any          `json:"deliveries"`                // by channel: likewise
-	Returns    []class        `json:"message_returns,omitempty"` // the first messages, by how often they came back
-	Latency    float64        `json:"commit_latency,omitempty"`  // ms that the last batch of its group took
+	Incoming   []any          `json:"incoming"`                  // always empty; RabbitMQ fills it in rates mode "detailed"
+	Deliveries []any          `json:"deliveries"`                // always empty
+	Returns    []class        `json:"message_returns,omitempty"` // histogram of the requeue counts of the first messages
+	Latency    float64        `json:"commit_latency,omitempty"`  // commit time of the group's last batch, in ms
 	Publishers int            `json:"publishers"`                // channels that have published to it
 	ReadyAgain uint64         `json:"messages_ready_returned"`
-	// ByPriority are ready messages; it is left out where there are no priorities, and of long queues.
+	// ByPriority counts ready messages. It is omitted for long queues and for queues without priorities.
 	ByPriority   map[uint8]uint64 `json:"messages_by_priority,omitempty"`
-	NextRetry    int64            `json:"next_delayed_at,omitempty"` // ms since 1970, of messages that wait after their return
+	NextRetry    int64            `json:"next_delayed_at,omitempty"` // when the next delayed retry is due, in Unix ms
 	LastRetry    int64            `json:"last_delayed_at,omitempty"`
-	*delayedJSON                  // by exchanges that lead here, of which some may go elsewhere; and by the queue, of those that came back
+	*delayedJSON                  // delayed retries, plus all messages in bound delayed message exchanges
 }
 
-// delayedJSON is what comes later.
+// delayedJSON counts delayed messages.
 type delayedJSON struct {
 	Messages uint64  `json:"messages_delayed"`
 	Move     details `json:"messages_delayed_details"`
 }
 
-// delayed adds up what is in hidden queues; nil when there are none.
-func (s *queueAPI) delayed(ctx context.Context, hidden []queue.ID, asked stats.Ranges) *delayedJSON {
+// delayed sums the messages in the given hidden queues. It returns nil if hidden is empty.
+func (s *queueAPI) delayed(ctx context.Context, hidden []queue.ID, sampling stats.Ranges) *delayedJSON {
 	if len(hidden) == 0 {
 		return nil
 	}
 	list := make([]queueJSON, len(hidden))
-	s.addStats(ctx, list, hidden, nodequery.Request{Kind: nodequery.Queues, Ranges: asked})
+	s.addStats(ctx, list, hidden, nodequery.Request{Kind: nodequery.Queues, Ranges: sampling})
 	sum := new(delayedJSON)
 	for _, q := range list {
-		if l := q.lengthsJSON; l != nil { // else its leader does not answer
+		if l := q.lengthsJSON; l != nil { // nil if the leader did not respond
 			sum.Messages += l.Messages
-			sum.Move.add(&l.MessagesMove)
+			sum.Move.add(&l.MessagesDetails)
 		}
 	}
 	return sum
 }
 
-// delaysFor are the hidden queues of the delayed-message exchanges that a queue is bound to.
+// delaysFor returns the hidden queues of the delayed message exchanges that q is bound to.
 func (s *queueAPI) delaysFor(q *topology.Queue) (hidden []queue.ID) {
 	s.defs.View(func(t *topology.Topology) {
 		for _, b := range t.BindingsTo(q.VHost, q.Name, false) {
@@ -194,20 +194,20 @@ func (s *queueAPI) delaysFor(q *topology.Queue) (hidden []queue.ID) {
 	return hidden
 }
 
-// retries tells whether messages that come back to a queue have to wait.
+// retries reports whether q delays requeued messages.
 func (s *queueAPI) retries(q *topology.Queue) (wait bool) {
 	s.defs.View(func(t *topology.Topology) { wait = t.Settings(q).Retry != queue.RetryAtOnce })
 	return wait
 }
 
-// Place is where a queue is, in names of nodes.
+// Place names the nodes that hold a queue.
 type Place struct {
 	Leader          string // "" while none is known
 	Members, Online []string
 }
 
-// describeQueue is what the definitions say of a queue; place says the rest. Where only one member is wanted, others that
-// have to be made are left out.
+// describeQueue fills in the fields that come from the definitions. If only names a field, other costly ones are
+// skipped.
 func describeQueue(t *topology.Topology, q *topology.Queue, only string) queueJSON {
 	wanted := func(member string) bool { return only == "" || only == member }
 	j := queueJSON{
@@ -239,8 +239,8 @@ func describeQueue(t *topology.Topology, q *topology.Queue, only string) queueJS
 	return j
 }
 
-// place adds where a queue is. It must not be called within a View: who knows that looks at the
-// definitions, too, and would wait for a change that waits for the View.
+// place fills in a queue's nodes. It must not be called within a View: the lookup reads the definitions too, and would
+// deadlock with a waiting change.
 func (s *queueAPI) place(j *queueJSON, q *topology.Queue) {
 	j.at(q, s.placeOf(q))
 }
@@ -260,7 +260,7 @@ func policyName(p *policy.Policy) *string {
 }
 
 func (s *queueAPI) getQueue(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	asked, err := ranges(r)
+	sampling, err := ranges(r)
 	if err != nil {
 		return err
 	}
@@ -272,9 +272,9 @@ func (s *queueAPI) getQueue(w http.ResponseWriter, r *http.Request, p api.Params
 	s.defs.View(func(t *topology.Topology) { j = describeQueue(t, &q, "") })
 	s.place(&j, &q)
 	list := []queueJSON{j}
-	s.addStats(r.Context(), list, []queue.ID{q.ID}, nodequery.Request{Kind: nodequery.Queues, Ranges: asked, Heads: readsHeads(r, 1), Publishers: true})
+	s.addStats(r.Context(), list, []queue.ID{q.ID}, nodequery.Request{Kind: nodequery.Queues, Ranges: sampling, Heads: readsHeads(r, 1), Publishers: true})
 	details := queueDetails{ConsumerDetails: s.clients.consumersOf(r.Context(), &q), Incoming: []any{}, Deliveries: []any{}, OpenFiles: make(map[string]int),
-		delayedJSON: s.delayed(r.Context(), s.delaysFor(&q), asked)}
+		delayedJSON: s.delayed(r.Context(), s.delaysFor(&q), sampling)}
 	for _, c := range details.ConsumerDetails {
 		if c.ActivityStatus == "single_active" {
 			details.SingleActive = &c.Tag
@@ -329,7 +329,7 @@ func (s *queueAPI) purgeQueue(w http.ResponseWriter, r *http.Request, p api.Para
 	})
 }
 
-// queueAction refuses all actions, as RabbitMQ 4 does: they were those of mirrored queues.
+// queueAction rejects every action, as RabbitMQ 4 does. Actions applied only to mirrored queues.
 func (s *queueAPI) queueAction(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if _, err := s.defs.FindQueue(p); err != nil {
 		return err

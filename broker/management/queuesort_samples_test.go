@@ -22,11 +22,11 @@ func (w *ledWorld) list(path string) (names []listed) {
 	return names
 }
 
-// A node reads first messages for a second, and is asked again for the rest, however busy the other queues are meanwhile.
+// A node reads head messages for one second per query. Further queries read the rest, even if other queues are busy.
 func TestAnOrderHasTheFirstMessagesOfASlowDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newLedWorld(t)
-		var busy []*topology.Queue // they are the first in the log, and their first messages change all the time
+		var busy []*topology.Queue // these come first in the log, and their head messages keep changing
 		w.do("PUT /api/vhosts/busy")
 		for i := range 150 {
 			busy = append(busy, w.declare(topology.Queue{VHost: "busy", Name: fmt.Sprint(i), Group: uint64(1 + i%ledGroups)}))
@@ -55,7 +55,7 @@ func TestAnOrderHasTheFirstMessagesOfASlowDisk(t *testing.T) {
 	})
 }
 
-// An order that is not ready when the time of its request is over is refused. The next one goes on from there.
+// A request fails if sorting does not finish in time. The next request continues the work.
 func TestAnOrderThatIsNotReadyIsRefused(t *testing.T) {
 	for _, page := range []string{"", "&page=1"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -94,7 +94,7 @@ func TestSortingReadsOnlyTheHeadsItNeeds(t *testing.T) {
 	})
 }
 
-// Averages of other samples are another order.
+// Each sample range has its own sort order.
 func TestAnOrderByAveragesIsThatOfItsSamples(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newLedWorld(t)
@@ -110,9 +110,9 @@ func TestAnOrderByAveragesIsThatOfItsSamples(t *testing.T) {
 			{page + "&lengths_age=5&lengths_incr=1", 200, lateFirst},
 			{page + "&lengths_age=40&lengths_incr=1", 200, earlyFirst},
 			{page + "&lengths_age=40&lengths_incr=1&sort_reverse=true&msg_rates_age=5&msg_rates_incr=1", 200, earlyFirst},
-			{page, 200, lateFirst}, // without samples there are no averages: by name
+			{page, 200, lateFirst}, // without samples there are no averages, so the order is by name
 		})
-		time.Sleep(30 * time.Second) // in which nothing happens
+		time.Sleep(30 * time.Second) // an idle period
 		w.steps([]step{{page + "&lengths_age=40&lengths_incr=1", 200, lateFirst}})
 	})
 }

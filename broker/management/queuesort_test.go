@@ -39,7 +39,7 @@ type shaker struct {
 	*ledWorld
 	rng      *rand.Rand
 	queues   []*topology.Queue
-	consumed map[*topology.Queue][]uint64 // by these subscriptions
+	consumed map[*topology.Queue][]uint64 // subscription IDs by queue
 }
 
 func (s *shaker) add() {
@@ -50,7 +50,7 @@ func (s *shaker) add() {
 	}
 }
 
-// shake makes one change, to one of few queues: all others rest.
+// shake makes one random change to one of a few queues. The other queues stay idle.
 func (s *shaker) shake() {
 	ctx, at := s.t.Context(), s.rng.IntN(25)
 	q := s.queues[at]
@@ -79,7 +79,7 @@ func (s *shaker) shake() {
 		s.must(err)
 		s.must(engine.Forget(ctx, q.ID))
 		s.queues = slices.Delete(s.queues, at, at+1)
-		if n == 70 { // another of its name
+		if n == 70 { // declare a new queue with the same name
 			s.queues = append(s.queues, s.declare(topology.Queue{VHost: q.VHost, Name: q.Name, Group: 1}))
 		}
 	case n < 75:
@@ -102,7 +102,7 @@ func (s *shaker) shake() {
 		s.must(err)
 		s.top = restored
 	case n < 87:
-		s.do("GET /api/overview") // which takes samples out of turn
+		s.do("GET /api/overview") // triggers extra sampling
 	default:
 		time.Sleep(time.Duration(s.rng.IntN(3000)) * time.Millisecond)
 	}
@@ -189,7 +189,7 @@ func (s *shaker) comparePage(step int, path, filter string) {
 	case s.silent == "":
 		_, body := s.do(path)
 		s.must(json.Unmarshal([]byte(body), &want))
-	default: // the figures of a queue that is down are 0 to pages alone: so ask a server that has kept nothing
+	default: // only pages treat the statistics of a down queue as 0, so compare with a server that has no cache
 		kept := s.server
 		fresh, err := New(kept.cfg)
 		s.must(err)

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
-// A node that was frozen or cut off may not have heard yet that an administrator is none any more.
+// A node that was frozen or partitioned may not know yet that a user has lost the administrator tag.
 func TestChangesAreJudgedByCurrentRights(t *testing.T) {
 	const makeAnother = `PUT /api/users/back {"password":"x","tags":"administrator"}`
 	for _, c := range []struct {
@@ -23,7 +23,7 @@ func TestChangesAreJudgedByCurrentRights(t *testing.T) {
 		{"DELETE /api/queues/%2F/q", 401, 503},
 		{"DELETE /api/warren/nodes/n2?force=true", 401, 503},
 		{"POST /api/warren/recovery/1", 401, 503},
-		{"GET /api/definitions", 401, 200}, // what a node has is better than nothing
+		{"GET /api/definitions", 401, 200}, // a stale export is better than none
 		{"GET /api/users", 200, 200},
 		{"DELETE /api/reset", 204, 204},
 		{"DELETE /api/queues/%2F/q/contents", 204, 204},
@@ -65,7 +65,7 @@ func TestATagThatWasTakenElsewhereCountsNoMore(t *testing.T) {
 	}
 }
 
-// Neither a stranger has a node catch up, nor does anybody wait for that longer than for a change.
+// An unauthenticated client cannot trigger a read barrier, and the barrier has a time limit.
 func TestCatchingUpIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -34,12 +34,12 @@ func (g *groupJSON) lists(node string) bool {
 }
 
 func (s *groupAPI) caughtUp(ctx context.Context) bool {
-	sights, h, self := s.clusterViews(ctx), s.health(), s.nodes.Self()
-	if len(sights) < h.Online {
+	views, h, self := s.clusterViews(ctx), s.health(), s.nodes.Self()
+	if len(views) < h.Online {
 		return false // a node that has not responded may be a leader
 	}
 	return !slices.ContainsFunc(s.nodes.Groups(), func(plan GroupPlan) bool {
-		g := groupOf(plan, sights)
+		g := groupOf(plan, views)
 		return g.awaits(self) || g.awaitsNewReplica(self, plan, h)
 	})
 }

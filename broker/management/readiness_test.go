@@ -27,7 +27,7 @@ func TestWhatReadinessWaitsFor(t *testing.T) {
 		plan   GroupPlan
 		sights []Sight
 		health Health
-		waits  bool // n2 does
+		waits  bool // whether n2 waits
 	}{
 		{"it is a voter", GroupPlan{Replicas: all, Target: all}, ledByN1(voting("n2"), voting("n3")), five, false},
 		{"another node is down", GroupPlan{Replicas: all, Target: all}, ledByN1(voting("n2"), voting("n3"))[:2], five, false},

@@ -11,7 +11,7 @@ import (
 type Remains struct {
 	Group   uint64   `json:"group"`
 	Queues  int      `json:"queues"`
-	Missing []string `json:"missing"`                        // nodes that have replicas and do not run, or cannot open theirs
+	Missing []string `json:"missing"`                        // nodes that are down or cannot open their replica
 	Heir    string   `json:"heir" renamed:"recovery_source"` // the recovery source: the surviving replica with the longest log; "" if none survives
 
 	Corrupt           []string `json:"corrupt,omitempty"`            // the missing nodes that are running, but whose replica is corrupt

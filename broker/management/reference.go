@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// reference says what each route is for, a line each: METHOD PATH: words. Lines that begin
-// with # are headings. The OpenAPI document and docs/reference/http-api.md have it from here.
+// reference has one line per route, in the form "METHOD PATH: description". Lines that start with # are headings. The
+// OpenAPI document and docs/reference/http-api.md are generated from it.
 //
 //go:embed reference.txt
 var reference string

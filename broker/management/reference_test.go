@@ -41,7 +41,7 @@ func TestTheReferenceHasAllRoutesAndNoOthers(t *testing.T) {
 		}
 	}
 	if b, err := os.ReadFile(file); err != nil || string(b) != want {
-		t.Errorf("%s is not what the code says: go test ./broker/management -run Reference -docs (%v)", file, err)
+		t.Errorf("%s is out of date: go test ./broker/management -run Reference -docs (%v)", file, err)
 	}
 }
 

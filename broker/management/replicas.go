@@ -59,36 +59,35 @@ func (s *replicaAPI) routes() []api.Route {
 	}
 }
 
-// Replicas are those of the groups that replicated queues are in. Queues share groups: what is
-// changed for one is changed for all of its group.
+// Replicas manages the replicas of queue groups. A change applies to all queues in the group.
 type Replicas interface {
-	// Replicas asks all replicas of a group; those that do not answer are listed, too.
+	// Replicas queries all replicas of a group. Unresponsive replicas are listed too.
 	Replicas(ctx context.Context, group uint64) []Replica
 	AddReplica(ctx context.Context, group uint64, node string) error
 	RemoveReplica(ctx context.Context, group uint64, node string) error
-	// GrowGroup adds replicas until there are count, or one on each node that takes any.
+	// GrowGroup adds replicas until the group has count, or one on every eligible node.
 	GrowGroup(ctx context.Context, group uint64, count int) error
-	// Lead lets a node lead the group from now on.
+	// Lead pins the group's leadership to a node.
 	Lead(ctx context.Context, group uint64, node string) error
-	// Rebalance lets the cluster spread those leaders again that Lead has chosen.
+	// Rebalance unpins the leaders that Lead has pinned, so that the cluster spreads them again.
 	Rebalance(ctx context.Context) error
-	// Lost lists what is left of the groups that have lost the majority of their replicas, and can elect no leader.
+	// Lost describes the groups that have lost a majority of their replicas and cannot elect a leader.
 	Lost(ctx context.Context) ([]Remains, error)
-	// Recover begins one of them again with that.
+	// Recover forces the recovery of such a group from its surviving replicas.
 	Recover(ctx context.Context, group uint64) (Remains, error)
 }
 
-// Replica is one node's part of a group.
+// Replica is the Raft state of one replica of a group.
 type Replica struct {
 	Node  string
 	Voter bool
-	Err   error  // it does not answer; nothing else is known then
+	Err   error  // set if the replica did not respond; its state is then unknown
 	State string // leader, follower, candidate
 
 	Last, Applied, Committed, Snapshot, Term, Version uint64
 }
 
-// replicaJSON is a row of quorum_status. Its members are empty texts where nothing is known.
+// replicaJSON is a row of quorum_status. Unknown values are empty strings.
 type replicaJSON struct {
 	Node       string `json:"Node Name"`
 	State      string `json:"Raft State"`
@@ -113,10 +112,10 @@ func (r *Replica) row() replicaJSON {
 	return replicaJSON{r.Node, r.State, membership, r.Last, r.Last, r.Applied, r.Committed, r.Snapshot, r.Term, r.Version}
 }
 
-// notReplicated is RabbitMQ's word for it.
+// notReplicated is RabbitMQ's error reason for a queue without replicas.
 const notReplicated = "classic_queue_not_supported"
 
-// failure is how RabbitMQ says here that something is not.
+// failure is RabbitMQ's error body for the quorum status route.
 type failure struct {
 	Status string `json:"status"`
 	Reason string `json:"reason"`
@@ -137,7 +136,7 @@ func (s *replicaAPI) quorumStatus(w http.ResponseWriter, r *http.Request, p api.
 	return api.Reply(w, rows)
 }
 
-// changeReplicas changes those of the queue that the path names, on the node that the body names.
+// changeReplicas applies change to the group of the path's queue and the node in the body.
 func (s *replicaAPI) changeReplicas(what string, change func(Replicas, context.Context, uint64, string) error) api.Handler {
 	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
 		q, err := s.defs.FindQueue(p)
@@ -156,14 +155,14 @@ func (s *replicaAPI) changeReplicas(what string, change func(Replicas, context.C
 		}
 		s.audit.Record(r, "replicas."+what, "vhost", q.VHost, "queue", q.Name, "group", q.Group, "node", node)
 		if r.Method == http.MethodDelete {
-			w.WriteHeader(http.StatusAccepted) // it goes when another has taken its place
+			w.WriteHeader(http.StatusAccepted) // the replica is removed once another has replaced it
 			return nil
 		}
 		return api.Done(w, false)
 	}
 }
 
-// nodeIn is the node that the body names; it answers the request if there is none.
+// nodeIn returns the node that the request body names.
 func nodeIn(r *http.Request) (node string, err error) {
 	f, err := api.Body(r, "node")
 	if err != nil {
@@ -176,7 +175,7 @@ func nodeIn(r *http.Request) (node string, err error) {
 	return node, nil
 }
 
-// growReplicas gives a node replicas of the groups of queues whose names match.
+// growReplicas adds a replica on the path's node to each group with a matching queue.
 func (s *replicaAPI) growReplicas(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if !slices.Contains(s.nodes.Names(), p["node"]) {
 		return api.ErrMissing
@@ -188,7 +187,7 @@ func (s *replicaAPI) growReplicas(w http.ResponseWriter, r *http.Request, p api.
 	return s.grow(w, r, f, []any{"node", p["node"]}, func(group uint64, _ int) error { return s.replicas.AddReplica(r.Context(), group, p["node"]) })
 }
 
-// growToCount gives the groups of queues whose names match so many replicas.
+// growToCount grows each group with a matching queue to the requested number of replicas.
 func (s *replicaAPI) growToCount(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	f, err := api.Body(r, "count", "vhost_pattern", "queue_pattern", "strategy")
 	if err != nil {
@@ -201,13 +200,13 @@ func (s *replicaAPI) growToCount(w http.ResponseWriter, r *http.Request, _ api.P
 	return s.grow(w, r, f, []any{"count", count}, func(group uint64, members int) error {
 		to := int(count)
 		if f["strategy"] == "even" {
-			to = min(to, members+1) // then it is odd
+			to = min(to, members+1) // one more replica makes the count odd
 		}
 		return s.replicas.GrowGroup(r.Context(), group, to)
 	})
 }
 
-// grow lets the groups that a body asks for have more replicas; by is for the audit.
+// grow calls add for each group that the body selects. by holds additional audit attributes.
 func (s *replicaAPI) grow(w http.ResponseWriter, r *http.Request, f spec.Object, by []any, add func(group uint64, members int) error) error {
 	match, reason := matching(f)
 	if reason != "" {
@@ -226,7 +225,7 @@ func (s *replicaAPI) grow(w http.ResponseWriter, r *http.Request, f spec.Object,
 	return api.Done(w, false)
 }
 
-// matching makes the patterns of a request one function.
+// matching compiles the patterns of a request into a queue filter.
 func matching(f spec.Object) (match func(*topology.Queue) bool, reason string) {
 	if s := f["strategy"]; s != "all" && s != "even" {
 		return nil, "strategy must be all or even"
@@ -246,9 +245,9 @@ func matching(f spec.Object) (match func(*topology.Queue) bool, reason string) {
 	return func(q *topology.Queue) bool { return patterns[0].Match(q.VHost) && patterns[1].Match(q.Name) }, ""
 }
 
-// groups are those of the replicated queues that match, with how many members each has.
+// groups returns the number of members of each group with a matching queue.
 func (s *replicaAPI) groups(match func(*topology.Queue) bool) map[uint64]int {
-	one := make(map[uint64]topology.Queue) // of each group
+	one := make(map[uint64]topology.Queue) // one queue per group
 	s.defs.View(func(t *topology.Topology) {
 		for _, vhost := range t.VHosts() {
 			for _, q := range t.Queues(vhost) {
@@ -265,7 +264,7 @@ func (s *replicaAPI) groups(match func(*topology.Queue) bool) map[uint64]int {
 	return groups
 }
 
-// shrinkReplicas takes all replicas from a node.
+// shrinkReplicas removes all replicas from a node.
 func (s *replicaAPI) shrinkReplicas(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	var errs []error
 	for group := range s.groups(func(*topology.Queue) bool { return true }) {

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// fakeReplicas is Replicas that remembers what it was told.
+// fakeReplicas implements Replicas and records its calls.
 type fakeReplicas struct {
 	told   []string
 	refuse error
@@ -70,7 +70,7 @@ func TestReplicasOfQueues(t *testing.T) {
 		name, method, path, body string
 		refuse                   error
 		code                     int
-		want                     string // part of the answer
+		want                     string // a substring of the response
 		told                     []string
 	}{
 		{name: "a row for each replica", method: "GET", path: orders + "status", code: 200,
@@ -92,7 +92,7 @@ func TestReplicasOfQueues(t *testing.T) {
 		{name: "grow by no strategy", method: "POST", path: on + "grow", body: `{"vhost_pattern":".*","queue_pattern":".*","strategy":"some"}`, code: 400, want: "strategy"},
 		{name: "grow on no node", method: "POST", path: "/api/queues/quorum/replicas/on/n9/grow", body: `{"vhost_pattern":".*","queue_pattern":".*","strategy":"all"}`, code: 404},
 		{name: "shrink", method: "DELETE", path: on + "shrink", code: 202, told: []string{"remove 7 n1", "remove 8 n1"}},
-		{name: "what is left of lost groups", method: "GET", path: "/api/warren/recovery", code: 200, want: `[{"group":7,"queues":1,"missing":["n2","n3"],"heir":"n1","recovery_source":"n1"}]`},
+		{name: "surviving replicas", method: "GET", path: "/api/warren/recovery", code: 200, want: `[{"group":7,"queues":1,"missing":["n2","n3"],"heir":"n1","recovery_source":"n1"}]`},
 		{name: "what is left is not known", method: "GET", path: "/api/warren/recovery", refuse: errors.New("n2 does not say"), code: 503, want: "n2 does not say"},
 		{name: "recover", method: "POST", path: "/api/warren/recovery/7", code: 200, want: `"queues":1`, told: []string{"recover 7 "}},
 		{name: "recover what is well", method: "POST", path: "/api/warren/recovery/7", refuse: errors.New("it has a majority"), code: 503, want: "majority", told: []string{"recover 7 "}},
@@ -108,7 +108,7 @@ func TestReplicasOfQueues(t *testing.T) {
 	}
 }
 
-// A queue whose group has no leader can be deleted, unless it had to be known to be unused or empty.
+// A leaderless queue can be deleted, except with if-unused or if-empty.
 func TestAQueueWithoutALeaderIsDeleted(t *testing.T) {
 	w := newWorld(t)
 	if _, err := w.top.Apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "lost", Durable: true, Group: 7}}); err != nil {

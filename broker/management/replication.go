@@ -39,9 +39,9 @@ func (s *groupAPI) routes() []api.Route {
 type Sight struct {
 	Node       string             `json:"node"`
 	Zone       string             `json:"zone"`
-	Sees       []string           `json:"sees"`        // names of the nodes that are alive to it
-	RoundTrips map[string]float64 `json:"round_trips"` // ms that others took to answer it
-	SyncTime   float64            `json:"sync_time"`   // ms that 99 of 100 syncs of the log take at most
+	Sees       []string           `json:"sees"`        // the nodes that it can reach
+	RoundTrips map[string]float64 `json:"round_trips"` // round-trip time to each node, in ms
+	SyncTime   float64            `json:"sync_time"`   // p99 latency of log syncs, in ms
 	Groups     []GroupMember      `json:"groups"`
 
 	MetadataLost bool `json:"metadata_lost"` // its replica of the meta group is being rebuilt and does not vote
@@ -73,48 +73,48 @@ type GroupMember struct {
 	Damaged       bool       `json:"damaged"`   // it is being rebuilt
 	NoLeader      bool       `json:"no_leader"` // it knows of no leader, as after a restart
 	Term          uint64     `json:"term"`
-	LedSince      int64      `json:"led_since"` // ms since 1970; 0: it does not lead
+	LedSince      int64      `json:"led_since"` // Unix ms; 0 if it is not the leader
 	Elections     uint64     `json:"elections"` // since the replica was opened
-	Lately        uint64     `json:"lately"`    // elections of the last hour, as far as it knows
-	Last          uint64     `json:"last"`      // entry of the log's end
-	Bytes         int64      `json:"bytes"`     // of the log on its disk
-	Snapshot      uint64     `json:"snapshot"`  // entry up to which the newest goes
+	Lately        uint64     `json:"lately"`    // elections that it has seen in the last hour
+	Last          uint64     `json:"last"`      // last log index
+	Bytes         int64      `json:"bytes"`     // size of the log on disk
+	Snapshot      uint64     `json:"snapshot"`  // index of the latest snapshot
 	SnapshotBytes int        `json:"snapshot_bytes"`
-	SnapshotAt    int64      `json:"snapshot_at"` // ms since 1970; 0: before the replica was opened
-	Followers     []Follower `json:"followers"`   // as their leader knows them
+	SnapshotAt    int64      `json:"snapshot_at"` // Unix ms; 0 if taken before the replica was opened
+	Followers     []Follower `json:"followers"`   // the leader's view of its followers
 }
 
-// Follower is a member of a group beside its leader.
+// Follower is a follower's replication progress.
 type Follower struct {
 	Node  string `json:"node"`
 	Voter bool   `json:"voter"`
 	Last  uint64 `json:"last"`
-	Bytes int64  `json:"bytes"` // that it lacks, about
-	Since int64  `json:"since"` // when the first entry that it lacks was written, ms since 1970; 0: not known
-	Heard int64  `json:"heard"` // when it answered last, likewise; 0: a moment ago
+	Bytes int64  `json:"bytes"` // approximate size of the missing entries
+	Since int64  `json:"since"` // when the first missing entry was written, in Unix ms; 0 if unknown
+	Heard int64  `json:"heard"` // last contact in Unix ms; 0 if it was just now
 
 	Overdue bool `json:"overdue"` // it lacks an entry that was written seconds ago, by the leader's clock
 }
 
-// GroupPlan is what shall be of a group, and who has it.
+// GroupPlan is the current and desired placement of a group.
 type GroupPlan struct {
 	ID        uint64
 	Replicas  []string // names of nodes
 	Replaced  []string // those of Replicas whose server is gone for good, even if a new node has the name
 	Target    []string // names of the nodes that should have replicas
 	Size      int      // how many replicas it should have
-	Preferred string   // who shall lead it
-	Chosen    bool     // an operator has said so, and it stays until a rebalance
+	Preferred string   // the preferred leader
+	Chosen    bool     // an operator has pinned Preferred until the next rebalance
 }
 
-// groupJSON is a queue group as it stands.
+// groupJSON is the status of a queue group.
 type groupJSON struct {
 	ID            uint64             `json:"id"`
 	State         string             `json:"state"` // see groupStates
 	Leader        string             `json:"leader"`
 	Preferred     string             `json:"preferred"`
-	Chosen        bool               `json:"chosen" renamed:"leader_pinned"` // an operator prefers it, whatever the balance
-	LeaderSince   int64              `json:"leader_since"`                   // ms since 1970; 0: it begins to
+	Chosen        bool               `json:"chosen" renamed:"leader_pinned"` // an operator has pinned Preferred
+	LeaderSince   int64              `json:"leader_since"`                   // Unix ms; 0 while the leader takes over
 	Queues        int                `json:"queues"`
 	Term          uint64             `json:"term"`
 	Elections     uint64             `json:"elections"`
@@ -132,10 +132,10 @@ type groupReplicaJSON struct {
 	Alive   bool   `json:"alive"`
 	Voter   bool   `json:"voter"`
 	Damaged bool   `json:"damaged" renamed:"corrupt"` // it is being rebuilt
-	Behind  uint64 `json:"behind"`                    // entries that the leader has and it has not
-	Bytes   int64  `json:"behind_bytes"`              // of these, about
-	Since   int64  `json:"behind_since"`              // when the first of them was written, ms since 1970; 0: not known
-	Heard   int64  `json:"last_contact"`              // when it answered its leader last, likewise; 0: a moment ago
+	Behind  uint64 `json:"behind"`                    // number of entries behind the leader
+	Bytes   int64  `json:"behind_bytes"`              // approximate size of the missing entries
+	Since   int64  `json:"behind_since"`              // when the first missing entry was written, in Unix ms; 0 if unknown
+	Heard   int64  `json:"last_contact"`              // Unix ms; 0 if it was just now
 
 	catchingUp bool // it has not heard from the leader yet, or lacks old entries
 }
@@ -143,14 +143,14 @@ type groupReplicaJSON struct {
 // live reports whether the replica counts toward a majority.
 func (r *groupReplicaJSON) live() bool { return r.Alive && r.Voter && !r.Damaged && r.Heard == 0 }
 
-// follows tells whether a majority with this replica in it need not wait for it.
+// follows reports whether the replica is live and caught up, so that it would not delay a commit.
 func (r *groupReplicaJSON) follows() bool { return r.live() && !r.catchingUp && r.Behind <= maxLag }
 
-// groupStates are how a group may be, the worst first.
+// groupStates lists the states of a group, worst first.
 var groupStates = []string{"no leader", "damaged", "under-replicated", "lagging", "ok"}
 
-// maxLag is how many entries a replica may lack until its group is said to lag: at full
-// speed some are always on their way.
+// maxLag is how many entries a replica may be behind before it counts as lagging. Under load, some are always in
+// flight.
 const maxLag = 1000
 
 // clusterViews asks every node for its view of the cluster.
@@ -161,8 +161,8 @@ func (s *groupAPI) clusterViews(ctx context.Context) []Sight {
 // clusterJSON is the cluster as its nodes see it.
 type clusterJSON struct {
 	Nodes      []clusterNodeJSON             `json:"nodes"`
-	Sight      map[string]map[string]bool    `json:"sight" renamed:"reachability"` // of a node: which others it sees
-	RoundTrips map[string]map[string]float64 `json:"round_trips"`                  // of a node: how many ms others took to answer it
+	Sight      map[string]map[string]bool    `json:"sight" renamed:"reachability"` // by source and destination node
+	RoundTrips map[string]map[string]float64 `json:"round_trips"`                  // in ms, by source and destination node
 	Tolerance  toleranceJSON                 `json:"failure_tolerance"`
 }
 
@@ -179,9 +179,9 @@ type clusterNodeJSON struct {
 
 func (s *groupAPI) getCluster(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	all := clusterJSON{Nodes: []clusterNodeJSON{}, Sight: make(map[string]map[string]bool), RoundTrips: make(map[string]map[string]float64)}
-	sights := s.clusterViews(r.Context())
-	all.Tolerance = tolerance(s.health(), sights, s.groupStatuses(sights))
-	for _, n := range sights {
+	views := s.clusterViews(r.Context())
+	all.Tolerance = tolerance(s.health(), views, s.groupStatuses(views))
+	for _, n := range views {
 		leads := 0
 		for _, g := range n.Groups {
 			if g.Leading {
@@ -218,16 +218,16 @@ func (s *groupAPI) listGroups(w http.ResponseWriter, r *http.Request, _ api.Para
 }
 
 // groupStatuses returns the status of every queue group, based on the nodes' views.
-func (s *groupAPI) groupStatuses(sights []Sight) []groupJSON {
+func (s *groupAPI) groupStatuses(views []Sight) []groupJSON {
 	list := []groupJSON{}
 	for _, plan := range s.nodes.Groups() {
-		list = append(list, groupOf(plan, sights))
+		list = append(list, groupOf(plan, views))
 	}
 	return list
 }
 
-// needs tells whether the group would have no majority without a node, or one that waits for a
-// replica that lags. Of a group with one replica nobody expects that it goes on.
+// needs reports whether, without the node, the group would lose its majority or depend on a lagging replica. A group
+// with one replica is not expected to stay available.
 func (g *groupJSON) needs(node string) bool {
 	here, others := false, 0
 	for _, r := range g.Replicas {
@@ -240,7 +240,7 @@ func (g *groupJSON) needs(node string) bool {
 	return here && len(g.Replicas) > 1 && (g.Leader == "" || others <= len(g.Replicas)/2)
 }
 
-// electors are the nodes whose replicas can elect a leader, if they are most of all.
+// electors returns the nodes whose replicas can take part in an election.
 func (g *groupJSON) electors() []string {
 	nodes := []string{}
 	for _, r := range g.Replicas {
@@ -251,19 +251,18 @@ func (g *groupJSON) electors() []string {
 	return nodes
 }
 
-// groupOf puts together what the nodes say of a group. Of two that think they lead it, the
-// one of the newer term does.
-func groupOf(plan GroupPlan, sights []Sight) groupJSON {
+// groupOf merges the nodes' views of a group. If two nodes claim to lead it, the higher term wins.
+func groupOf(plan GroupPlan, views []Sight) groupJSON {
 	g := groupJSON{ID: plan.ID, Preferred: plan.Preferred, Chosen: plan.Chosen}
 	members := make(map[string]GroupMember)
 	var leader GroupMember
-	for _, n := range sights {
+	for _, n := range views {
 		for _, m := range n.Groups {
 			if m.Group != plan.ID {
 				continue
 			}
 			members[n.Node] = m
-			g.Lately = max(g.Lately, m.Lately) // one that was just started knows of none
+			g.Lately = max(g.Lately, m.Lately) // a node that has just started has seen no elections
 			if m.Leading && m.Term >= leader.Term {
 				g.Leader, leader = n.Node, m
 			}
@@ -280,14 +279,14 @@ func groupOf(plan GroupPlan, sights []Sight) groupJSON {
 			continue
 		}
 		m, alive := members[node]
-		look := groupReplicaJSON{Node: node, Alive: alive, Voter: g.Leader == "" || g.Leader == node, Damaged: m.Damaged}
+		replica := groupReplicaJSON{Node: node, Alive: alive, Voter: g.Leader == "" || g.Leader == node, Damaged: m.Damaged}
 		if i := slices.IndexFunc(leader.Followers, func(f Follower) bool { return f.Node == node }); i >= 0 {
 			f := leader.Followers[i]
-			look.Voter, look.Behind, look.Bytes, look.Since, look.Heard = f.Voter, leader.Last-min(f.Last, leader.Last), f.Bytes, f.Since, f.Heard
-			look.catchingUp = m.NoLeader || f.Overdue
+			replica.Voter, replica.Behind, replica.Bytes, replica.Since, replica.Heard = f.Voter, leader.Last-min(f.Last, leader.Last), f.Bytes, f.Since, f.Heard
+			replica.catchingUp = m.NoLeader || f.Overdue
 		}
-		damaged, missing, behind = damaged || look.Damaged, missing || !alive || !look.Voter, behind || look.Behind > maxLag
-		g.Replicas = append(g.Replicas, look)
+		damaged, missing, behind = damaged || replica.Damaged, missing || !alive || !replica.Voter, behind || replica.Behind > maxLag
+		g.Replicas = append(g.Replicas, replica)
 	}
 	switch {
 	case g.Leader == "":
@@ -315,7 +314,7 @@ func voterNames(plan GroupPlan, leader GroupMember) []string {
 	return names
 }
 
-// groupNamed is the group that the path names; it answers the request if there is none.
+// groupNamed returns the ID of the group in the path.
 func (s *groupAPI) groupNamed(p api.Params) (uint64, error) {
 	id, err := strconv.ParseUint(p["group"], 10, 64)
 	if err != nil || !slices.ContainsFunc(s.nodes.Groups(), func(g GroupPlan) bool { return g.ID == id }) {

@@ -27,12 +27,12 @@ func TestGroupsAsTheyStand(t *testing.T) {
 		state, leader string
 	}{
 		{"all is well", []Sight{{Node: "n1", Groups: []GroupMember{leading(2, voter("n2", 5000), voter("n3", 4999))}}, {Node: "n2", Groups: []GroupMember{following}}, {Node: "n3", Groups: []GroupMember{following}}}, "ok", "n1"},
-		{"nobody leads", []Sight{{Node: "n2", Groups: []GroupMember{following}}}, "no leader", ""},
+		{"no leader", []Sight{{Node: "n2", Groups: []GroupMember{following}}}, "no leader", ""},
 		{"a node is gone", []Sight{{Node: "n1", Groups: []GroupMember{leading(2, voter("n2", 5000), voter("n3", 5000))}}, {Node: "n2", Groups: []GroupMember{following}}}, "under-replicated", "n1"},
 		{"one has no vote yet", []Sight{{Node: "n1", Groups: []GroupMember{leading(2, voter("n2", 5000), Follower{Node: "n3", Last: 5000})}}, {Node: "n2", Groups: []GroupMember{following}}, {Node: "n3", Groups: []GroupMember{following}}}, "under-replicated", "n1"},
 		{"one is far behind", []Sight{{Node: "n1", Groups: []GroupMember{leading(2, voter("n2", 5000), voter("n3", 100))}}, {Node: "n2", Groups: []GroupMember{following}}, {Node: "n3", Groups: []GroupMember{following}}}, "lagging", "n1"},
 		{"one is damaged", []Sight{{Node: "n1", Groups: []GroupMember{leading(2, voter("n2", 5000), voter("n3", 5000))}}, {Node: "n2", Groups: []GroupMember{following}}, {Node: "n3", Groups: []GroupMember{{Group: 7, Damaged: true}}}}, "damaged", "n1"},
-		{"of two the newer term leads", []Sight{{Node: "n1", Groups: []GroupMember{leading(2)}}, {Node: "n2", Groups: []GroupMember{leading(3, voter("n1", 5000), voter("n3", 5000))}}, {Node: "n3", Groups: []GroupMember{following}}}, "ok", "n2"},
+		{"the higher term wins", []Sight{{Node: "n1", Groups: []GroupMember{leading(2)}}, {Node: "n2", Groups: []GroupMember{leading(3, voter("n1", 5000), voter("n3", 5000))}}, {Node: "n3", Groups: []GroupMember{following}}}, "ok", "n2"},
 	} {
 		if g := groupOf(plan, tc.sights); g.State != tc.state || g.Leader != tc.leader {
 			t.Errorf("%s: %s led by %q, want %s led by %q", tc.name, g.State, g.Leader, tc.state, tc.leader)
@@ -63,8 +63,8 @@ func TestWhoIsNeeded(t *testing.T) {
 		{"one lags", three, []Sight{leading(well("n2"), slow("n3")), n2, n3}, "n1 n2", "n3"},
 		{"one has no vote yet", three, []Sight{leading(well("n2"), Follower{Node: "n3", Last: 5000}), n2, n3}, "n1 n2", "n3"},
 		{"one is being rebuilt", three, []Sight{leading(well("n2"), well("n3")), n2, member("n3", GroupMember{Damaged: true})}, "n1 n2", "n3"},
-		{"nobody leads yet", three, []Sight{n2, n3}, "n1 n2 n3", "n1 n2 n3"},
-		{"nobody can lead", three, []Sight{n3}, "n1 n2 n3", "n1 n2 n3"},
+		{"no leader yet", three, []Sight{n2, n3}, "n1 n2 n3", "n1 n2 n3"},
+		{"no majority", three, []Sight{n3}, "n1 n2 n3", "n1 n2 n3"},
 		{"it has one replica", three[:1], []Sight{leading()}, "", ""},
 		{"there are none here", []string{"n4"}, []Sight{n2}, "", "n1 n2 n3"},
 	} {
@@ -90,9 +90,9 @@ func TestANodeHasCaughtUp(t *testing.T) {
 	w.sight = Sight{Node: "n1", Groups: []GroupMember{{Group: 3}}}
 	w.health.Online = 2
 	if w.server.CaughtUp(t.Context()) {
-		t.Error("a node that has not answered may lead what this one has replicas of")
+		t.Error("caught up although an unresponsive node may be a leader")
 	}
-	w.health.Online = 1 // the others are lost, and nobody can lead
+	w.health.Online = 1 // the other nodes are down, so there is no leader
 	if w.server.CaughtUp(t.Context()) {
 		t.Error("a node is ready while a group is down")
 	}
@@ -135,7 +135,7 @@ func TestWhatReplicasLackIsSaid(t *testing.T) {
 func TestLeadersAreSentHome(t *testing.T) {
 	w := newWorld(t)
 	if code, answer := w.do("POST /api/rebalance/queues"); code != 204 || w.rebalanced != 1 {
-		t.Errorf("%d %s, told %d times", code, answer, w.rebalanced)
+		t.Errorf("%d %s, rebalanced %d times", code, answer, w.rebalanced)
 	}
 }
 

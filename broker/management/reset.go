@@ -8,8 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
-// checkNode says whether the cluster has the node that the path names, if any; if not, it answers
-// the request.
+// checkNode returns api.ErrMissing if the path names an unknown node.
 func (s *nodeAPI) checkNode(p api.Params) error {
 	node, named := p["node"]
 	if named && !slices.Contains(s.nodes.Names(), node) {
@@ -18,7 +17,7 @@ func (s *nodeAPI) checkNode(p api.Params) error {
 	return nil
 }
 
-// resetStatistics lets a node, or all, forget how things stood before: rates and samples begin anew.
+// resetStatistics clears the rates and samples of one node or of all nodes.
 func (s *nodeAPI) resetStatistics(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if err := s.checkNode(p); err != nil {
 		return err

@@ -8,15 +8,15 @@ import (
 func TestStatisticsOfANodeAreReset(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
-		{"DELETE /api/reset/n2", 204, ""}, // it does not run
+		{"DELETE /api/reset/n2", 204, ""}, // n2 is down
 		{"DELETE /api/reset/n3", 404, objectNotFound},
 	})
 	if w.forgot != 0 {
-		t.Error("figures of a node that was not meant are gone")
+		t.Error("the statistics of another node were reset")
 	}
 	w.steps([]step{{"DELETE /api/reset/n1", 204, ""}, {"DELETE /api/reset", 204, ""}})
 	if w.forgot != 2 {
-		t.Errorf("figures were forgotten %d times, want 2", w.forgot)
+		t.Errorf("statistics were reset %d times, want 2", w.forgot)
 	}
 }
 

@@ -1,14 +1,13 @@
 package management
 
-// Restrictions are what the HTTP API refuses everybody who comes over a network. Whoever may open the control socket
-// may do it all the same.
+// Restrictions disables parts of the HTTP API for network clients. The control socket is exempt.
 type Restrictions struct {
-	OperatorPolicies bool // are neither shown one by one nor changed
-	Replicas         bool // of queues are not placed
-	Passwords        bool // count for nothing, only tokens do
+	OperatorPolicies bool // forbids reading or changing individual operator policies
+	Replicas         bool // forbids adding and removing replicas
+	Passwords        bool // accepts only tokens as credentials
 }
 
-// operatorPolicies says why these are closed to all; "": they are not.
+// operatorPolicies returns the reason for refusing the operator policy routes, or "".
 func (x *Restrictions) operatorPolicies() string {
 	if !x.OperatorPolicies {
 		return ""
@@ -16,7 +15,7 @@ func (x *Restrictions) operatorPolicies() string {
 	return "Broker settings disallow editing of operator policies."
 }
 
-// replicas says why changes of them are closed to all; "": they are not.
+// replicas returns the reason for refusing replica changes, or "".
 func (x *Restrictions) replicas() string {
 	if !x.Replicas {
 		return ""

@@ -14,17 +14,17 @@ func TestWhatIsRestrictedIsForTheControlSocketAlone(t *testing.T) {
 		name         string
 		restrictions Restrictions
 		path         string
-		credentials  string // of the Authorization header
+		credentials  string // the Authorization header
 		code         int
 		reason       string
 	}{
-		{"nothing is", Restrictions{}, policy, "Basic YWRtOmFkbQ==", 404, objectNotFound},
+		{"no restrictions", Restrictions{}, policy, "Basic YWRtOmFkbQ==", 404, objectNotFound},
 		{"operator policies", Restrictions{OperatorPolicies: true}, policy, "Basic YWRtOmFkbQ==", 405, "disallow editing of operator policies"},
-		{"their list is not", Restrictions{OperatorPolicies: true}, "/api/operator-policies", "Basic YWRtOmFkbQ==", 200, "[]"},
+		{"the list of operator policies stays open", Restrictions{OperatorPolicies: true}, "/api/operator-policies", "Basic YWRtOmFkbQ==", 200, "[]"},
 		{"replicas", Restrictions{Replicas: true}, replica, "Basic YWRtOmFkbQ==", 405, "disallow quorum queue replica operations"},
 		{"passwords", Restrictions{Passwords: true}, "/api/whoami", "Basic YWRtOmFkbQ==", 401, "basic auth disabled"},
 		{"no password", Restrictions{Passwords: true}, "/api/whoami", "", 401, "no credentials"},
-		{"a token is looked at", Restrictions{Passwords: true}, "/api/whoami", "Bearer x", 401, "Login failed"},
+		{"a token is checked", Restrictions{Passwords: true}, "/api/whoami", "Bearer x", 401, "Login failed"},
 		{"a health check needs neither", Restrictions{Passwords: true}, "/api/health/checks/is-in-service", "", 200, "ok"},
 	} {
 		w := newWorld(t)

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// details says how a figure moves: name_details of name.
+// details is the rate and the samples of a statistic. It is encoded as <name>_details.
 type details struct {
 	Rate    float64  `json:"rate"`
 	Samples []sample `json:"samples,omitempty"` // the newest first
@@ -23,7 +23,7 @@ type sample struct {
 	Timestamp int64  `json:"timestamp"` // milliseconds since 1970
 }
 
-// add adds how another object of the same kind moves; averages are not kept.
+// add adds the rate and samples of other. It does not update the averages.
 func (d *details) add(other *details) {
 	d.Rate += other.Rate
 	for i, s := range other.Samples {
@@ -38,8 +38,7 @@ func (d *details) add(other *details) {
 // samplesMax is how many steps a request may ask for, as in RabbitMQ.
 const samplesMax = 500
 
-// rangesOf reads which samples a request wants: for each family of figures an age and a
-// step in seconds, or says why not. What is no number is not asked for.
+// ranges parses the age and step in seconds for each family of statistics. It ignores values that are not numbers.
 func ranges(request *http.Request) (r stats.Ranges, err error) {
 	q, now := request.URL.Query(), time.Now()
 	for family, prefix := range [stats.Families]string{"lengths", "msg_rates", "data_rates", "node_stats"} {
@@ -56,23 +55,23 @@ func ranges(request *http.Request) (r stats.Ranges, err error) {
 	return r, nil
 }
 
-// detail shows how one column moves.
+// detail returns the rate and samples of one column.
 func detail(s stats.Schema, f *stats.Figures, r *stats.Ranges, column int) details {
 	d := details{Rate: f.Rate(s, column)}
 	if column >= len(f.Samples) || len(f.Samples[column]) == 0 {
 		return d
 	}
-	asked := r[s[column].Family]
+	sampling := r[s[column].Family]
 	sum := 0.0
 	for i, v := range f.Samples[column] {
-		v = uint64(max(int64(v), 0)) // below it when a node that has the rest does not answer
-		d.Samples = append(d.Samples, sample{v, (asked.Last - int64(i)*asked.Step) * 1000})
+		v = uint64(max(int64(v), 0)) // a sum can be negative if a node did not respond
+		d.Samples = append(d.Samples, sample{v, (sampling.Last - int64(i)*sampling.Step) * 1000})
 		sum += float64(v)
 	}
 	last := len(d.Samples) - 1
 	avg, avgRate := sum/float64(len(d.Samples)), 0.0
 	if last > 0 {
-		avgRate = (float64(d.Samples[0].Sample) - float64(d.Samples[last].Sample)) / float64(int64(last)*asked.Step)
+		avgRate = (float64(d.Samples[0].Sample) - float64(d.Samples[last].Sample)) / float64(int64(last)*sampling.Step)
 	}
 	d.Avg, d.AvgRate = &avg, &avgRate
 	return d
@@ -97,19 +96,19 @@ func statsOf(s stats.Schema, f *stats.Figures, r *stats.Ranges, family stats.Fam
 	return m
 }
 
-// lengthsJSON is how many messages there are, and how that moves.
+// lengthsJSON holds message counts and their rates.
 type lengthsJSON struct {
-	Messages     uint64  `json:"messages"`
-	MessagesMove details `json:"messages_details"`
-	Ready        uint64  `json:"messages_ready"`
-	ReadyMove    details `json:"messages_ready_details"`
-	Unacked      uint64  `json:"messages_unacknowledged"`
-	UnackedMove  details `json:"messages_unacknowledged_details"`
+	Messages        uint64  `json:"messages"`
+	MessagesDetails details `json:"messages_details"`
+	Ready           uint64  `json:"messages_ready"`
+	ReadyDetails    details `json:"messages_ready_details"`
+	Unacked         uint64  `json:"messages_unacknowledged"`
+	UnackedDetails  details `json:"messages_unacknowledged_details"`
 }
 
-// showLengths reads the first three columns, which are stats.LengthSchema's.
+// showLengths reads the first three columns, which must match stats.LengthSchema.
 func showLengths(s stats.Schema, f *stats.Figures, r *stats.Ranges) lengthsJSON {
-	l := lengthsJSON{MessagesMove: detail(s, f, r, 0), ReadyMove: detail(s, f, r, 1), UnackedMove: detail(s, f, r, 2)}
+	l := lengthsJSON{MessagesDetails: detail(s, f, r, 0), ReadyDetails: detail(s, f, r, 1), UnackedDetails: detail(s, f, r, 2)}
 	if f.Now != nil {
 		l.Messages, l.Ready, l.Unacked = f.Now[0], f.Now[1], f.Now[2]
 	}

@@ -10,11 +10,10 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
-// object is one of JSON's.
+// object is a JSON object.
 type object = map[string]any
 
-// schemas makes JSON Schemas of Go types, as encoding/json writes them. Structs are kept here by
-// name, and referred to.
+// schemas derives JSON Schemas from Go types. It stores the schemas of structs by name, for references.
 type schemas object
 
 func (s schemas) of(t reflect.Type) object {
@@ -42,12 +41,12 @@ func (s schemas) of(t reflect.Type) object {
 	return object{"type": "integer"}
 }
 
-// figure is what a name has beside others in statsMap: a number, and how it moves.
+// figure returns the schema of a statsMap value: a number or its details.
 func (s schemas) figure() object {
 	return object{"anyOf": []any{object{"type": "integer"}, s.named(reflect.TypeFor[details]())}}
 }
 
-// named refers to a struct.
+// named returns a reference to the schema of a struct.
 func (s schemas) named(t reflect.Type) object {
 	name := schemaName(t)
 	if known, ok := s[name].(object); ok {
@@ -74,7 +73,7 @@ func (s schemas) named(t reflect.Type) object {
 	return s.keep(name, schema)
 }
 
-// page is what a list comes as, page by page: QueuePage for queues.
+// page returns the schema for a page of a list, such as QueuePage.
 func (s schemas) page(list reflect.Type) object {
 	whole := s.named(reflect.TypeFor[api.PageJSON]())
 	if list.Elem().Kind() == reflect.Interface {
@@ -86,13 +85,13 @@ func (s schemas) page(list reflect.Type) object {
 	return s.keep(schemaName(list.Elem())+"Page", page)
 }
 
-// keep gives a schema a name, and refers to it.
+// keep stores a schema under a name and returns a reference to it.
 func (s schemas) keep(name string, schema object) object {
 	s[name] = schema
 	return object{"$ref": "#/components/schemas/" + name}
 }
 
-// schemaName is Queue for queueJSON.
+// schemaName returns the schema name of a type, such as Queue for queueJSON.
 func schemaName(t reflect.Type) string {
 	first, size := utf8.DecodeRuneInString(t.Name())
 	return string(unicode.ToUpper(first)) + strings.TrimSuffix(t.Name()[size:], "JSON")

@@ -9,11 +9,10 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 )
 
-// Setting is one that this node was started with; of a secret the value is hidden.
+// Setting is a setting that this node was started with. Secret values are redacted.
 type Setting struct{ Key, Value string }
 
-// environment is /api/config/effective: what this node was started with, as RabbitMQ tells it: in
-// Erlang's terms, as text.
+// environment serves this node's settings as Erlang terms, as RabbitMQ does.
 func (s *nodeAPI) environment(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
 	pairs := make([]string, len(s.settings))
 	for i, x := range s.settings {

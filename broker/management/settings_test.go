@@ -44,7 +44,7 @@ func TestWhatIsConfiguredCounts(t *testing.T) {
 		t.Errorf("%+v", u)
 	}
 	hash := base64.StdEncoding.EncodeToString(w.users["u"].PasswordHash)
-	w.as("m", `PUT /api/users/x {"password_hash":"`+hash+`","tags":""}`) // which does not say how it was made
+	w.as("m", `PUT /api/users/x {"password_hash":"`+hash+`","tags":""}`) // without hashing_algorithm
 	if u := w.users["x"]; !u.CheckPassword("secret") {
 		t.Errorf("%+v", u)
 	}

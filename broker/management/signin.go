@@ -12,18 +12,19 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
-// Login is how people log in to the page.
+// Login configures how users log in to the management UI.
 type Login struct {
-	// At are the identity providers, in the order that the page offers them; none: with passwords alone.
+	// At lists the identity providers in display order. If it is empty, users log in with passwords.
 	At        []*oauth2.SignIn
-	Passwords bool // with them, too
-	// Page is the page's address, for who comes back from there; "": what a browser says, if it can be (back).
+	Passwords bool // also offer password login
+	// Page is the public URL of the UI, for OAuth 2 redirects. If empty, the URL from the browser is validated and
+	// used.
 	Page string
-	// Certified tells whether this node has a certificate for a host; nil: it has none.
+	// Certified reports whether this node has a certificate for a host. It may be nil.
 	Certified func(host string) bool
 }
 
-// authJSON says how browsers log in, as RabbitMQ's page is told.
+// authJSON holds the login settings in the form that RabbitMQ's UI reads.
 type authJSON struct {
 	Enabled         bool                          `json:"oauth_enabled"`
 	WithoutPassword bool                          `json:"oauth_disable_basic_auth,omitempty"`
@@ -33,7 +34,7 @@ type authJSON struct {
 type resourceServerJSON struct {
 	ID       string `json:"id"`
 	Label    string `json:"label,omitempty"`
-	Index    int    `json:"index"` // its place on the page
+	Index    int    `json:"index"` // position on the login page
 	Provider string `json:"oauth_provider_url"`
 	Metadata string `json:"oauth_metadata_url"`
 	ClientID string `json:"oauth_client_id"`
@@ -52,15 +53,15 @@ func (s *loginAPI) authSettings(w http.ResponseWriter, _ *http.Request, _ api.Pa
 	return api.Reply(w, how)
 }
 
-// What the page needs before anybody has logged in lies beside its files, not in the API, which wants to know who asks.
+// The UI needs these paths before a login, so they are outside /api, which requires credentials.
 const (
-	loginMethodsFile = "login.json" // how people log in
-	providerRedirect = "login"      // to an identity provider
-	// callback is where RabbitMQ's page has identity providers send people back to, who may know no other.
+	loginMethodsFile = "login.json" // lists the login methods
+	providerRedirect = "login"      // redirects to an identity provider
+	// callback is RabbitMQ's redirect path, which may be the only one that an identity provider allows.
 	callback = "js/oidc-oauth/login-callback.html"
 )
 
-// withLoginFiles answers with the page, if there is one, and with what it needs before a login.
+// withLoginFiles serves the management UI, if there is one, and the paths that it needs before a login.
 func (s *loginAPI) withLoginFiles(page http.Handler) http.HandlerFunc {
 	if page == nil {
 		return func(w http.ResponseWriter, _ *http.Request) { api.WriteError(w, api.ErrMissing) }
@@ -85,39 +86,41 @@ func (s *loginAPI) withLoginFiles(page http.Handler) http.HandlerFunc {
 // loginMethodsJSON is all that an unauthenticated client learns: what it needs in order to log in.
 type loginMethodsJSON struct {
 	Passwords bool                `json:"passwords"`
-	Providers []loginProviderJSON `json:"providers"` // in their order on the page
+	Providers []loginProviderJSON `json:"providers"` // in display order
 }
 
 type loginProviderJSON struct {
-	Resource string `json:"resource"` // as the login there is asked for
+	Resource string `json:"resource"` // the value of the resource parameter for this provider
 	Label    string `json:"label"`
 }
 
 func (s *loginAPI) loginMethods(w http.ResponseWriter, _ *http.Request) error {
-	ways := loginMethodsJSON{Passwords: s.methods.Passwords || len(s.methods.At) == 0, Providers: []loginProviderJSON{}}
+	methods := loginMethodsJSON{Passwords: s.methods.Passwords || len(s.methods.At) == 0, Providers: []loginProviderJSON{}}
 	for _, at := range s.methods.At {
-		ways.Providers = append(ways.Providers, loginProviderJSON{at.Server, cmp.Or(at.Label, at.Server)})
+		methods.Providers = append(methods.Providers, loginProviderJSON{at.Server, cmp.Or(at.Label, at.Server)})
 	}
-	return api.Reply(w, ways)
+	return api.Reply(w, methods)
 }
 
-// loginCallback leads who comes from there on to the page, which knows what to do with a code.
+// loginCallback redirects a browser from the identity provider to the UI, which handles the authorization code.
 func loginCallback(w http.ResponseWriter, r *http.Request) error {
-	w.Header().Set("Location", "../../?"+r.URL.RawQuery) // as the browser sees it: there may be a prefix
+	w.Header().Set("Location", "../../?"+r.URL.RawQuery) // relative, because there may be a path prefix
 	w.Header().Set("Referrer-Policy", "no-referrer")
 	w.WriteHeader(http.StatusFound)
 	return nil
 }
 
 var (
-	errForeignPage    = errors.New("OAuth 2 login must start from the management UI, opened over HTTPS or on localhost; if you use another address, set management_url to that address")
+	errForeignPage = errors.New("OAuth 2 login must start from the management UI, opened over HTTPS or on localhost; " +
+		"if you use another address, set management_url to that address")
 	errUnverifiedPage = errors.New("cannot verify the address of the management UI; set management_url to its public URL. " +
 		"When management.oauth_client_secret is set, the node needs either management_url or a TLS certificate for the host name")
 )
 
-// back is where an identity provider sends a browser from a page: to this one, so that nobody else gets a code. Whoever
-// asks may have made up both addresses. If the provider wants no secret, that is of no use: it gives codes to the addresses that it
-// knows, and a token for one to whoever began the login. If it wants the node's, only what the node knows itself counts.
+// back returns the OAuth 2 redirect URI, which must lead to this UI so that no other site receives the code. A client
+// can forge both page and the Host header. Without a client secret that gains nothing: the provider redirects only to
+// registered URIs, and issues a token only to the client that started the login. With a secret, the node accepts only
+// an address that it can verify.
 func (l *Login) back(r *http.Request, page string, secret bool) (string, error) {
 	if l.Page != "" {
 		return url.JoinPath(l.Page, callback)
@@ -128,7 +131,7 @@ func (l *Login) back(r *http.Request, page string, secret bool) (string, error) 
 	}
 	ip := net.ParseIP(u.Hostname())
 	switch here := u.Hostname() == "localhost" || (ip != nil && ip.IsLoopback()); { // the browser's own machine
-	case u.Scheme != "https" && !(here && u.Scheme == "http"): // others on the way could read the code
+	case u.Scheme != "https" && !(here && u.Scheme == "http"): // an eavesdropper could read the code
 		return "", errForeignPage
 	case secret && !here && (l.Certified == nil || !l.Certified(u.Hostname())):
 		return "", errUnverifiedPage
@@ -136,7 +139,7 @@ func (l *Login) back(r *http.Request, page string, secret bool) (string, error) 
 	return (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).JoinPath(callback).String(), nil
 }
 
-// provider is where people log in for a resource server, and the address that they come back to; if neither is, it answers.
+// provider returns the identity provider of a resource server and the redirect URI.
 func (s *loginAPI) provider(r *http.Request, server, page string) (at *oauth2.SignIn, back string, err error) {
 	i := slices.IndexFunc(s.methods.At, func(at *oauth2.SignIn) bool { return at.Server == server })
 	if i < 0 {
@@ -150,7 +153,7 @@ func (s *loginAPI) provider(r *http.Request, server, page string) (at *oauth2.Si
 	return at, back, nil
 }
 
-// signIn sends a browser to the identity provider of the resource server that it names.
+// signIn redirects a browser to the identity provider of the requested resource server.
 func (s *loginAPI) signIn(w http.ResponseWriter, r *http.Request) error {
 	q := r.URL.Query()
 	at, back, err := s.provider(r, q.Get("resource"), q.Get("page_url"))
@@ -165,8 +168,7 @@ func (s *loginAPI) signIn(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// exchangeCode exchanges the authorization code in a login form for a token. If that fails, it responds to the
-// request.
+// exchangeCode exchanges the authorization code in a login form for a token.
 func (s *loginAPI) exchangeCode(w http.ResponseWriter, r *http.Request) (tokenJSON, error) {
 	f := r.PostForm
 	at, back, err := s.provider(r, f.Get("resource"), f.Get("page_url"))

@@ -12,14 +12,15 @@ import (
 	"github.com/warrenmq/warren/broker/auth/oauth2"
 )
 
-// answering is an identity provider, or its client: it answers without a network.
+// answering is an HTTP transport that fakes an identity provider.
 type answering func(*http.Request) string
 
 func (a answering) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(a(r)))}, nil
 }
 
-// provider has an identity provider that gives the token t for every code, which traded hears of.
+// provider returns a client whose identity provider issues the token t for any code. It passes token requests to
+// traded.
 func provider(traded func(*http.Request)) *http.Client {
 	return &http.Client{Transport: answering(func(r *http.Request) string {
 		if r.Method == http.MethodPost {
@@ -30,13 +31,13 @@ func provider(traded func(*http.Request)) *http.Client {
 	})}
 }
 
-// Whoever asks may have made up the page's address and the Host: neither a code nor the node's secret may be of use to him.
+// A client that forges the page URL and the Host header must not obtain a code or benefit from the client secret.
 func TestACodeComesBackToThisPageAlone(t *testing.T) {
 	for _, c := range []struct {
 		name, page, host string
 		secret           bool
 		configured       string
-		want             string // where the provider sends a browser; "": it is never asked
+		want             string // the redirect URI; "" if the provider must not be contacted
 	}{
 		{"the page", "https://warren.example/", "warren.example", false, "", "https://warren.example/"},
 		{"behind a prefix", "https://warren.example:15671/a/", "warren.example:15671", false, "", "https://warren.example:15671/a/"},
@@ -49,7 +50,7 @@ func TestACodeComesBackToThisPageAlone(t *testing.T) {
 		{"a script", "javascript://localhost/", "localhost", false, "", ""},
 		{"a made-up Host, and a secret", "https://evil.example/", "evil.example", true, "", ""},
 		{"a Host that the node has a certificate for", "https://warren.example/", "warren.example", true, "", "https://warren.example/"},
-		{"what is configured", "https://evil.example/", "evil.example", true, "https://public.example/warren", "https://public.example/warren/"},
+		{"configured URL", "https://evil.example/", "evil.example", true, "https://public.example/warren", "https://public.example/warren/"},
 	} {
 		w, traded := newWorld(t), ""
 		client := provider(func(r *http.Request) { traded = r.FormValue("redirect_uri") })
@@ -96,7 +97,7 @@ func TestThePageKnowsWherePeopleLogIn(t *testing.T) {
 		got := httptest.NewRecorder()
 		front.ServeHTTP(got, httptest.NewRequest(http.MethodGet, path, nil))
 		if !strings.Contains(got.Body.String(), want) {
-			t.Errorf("a stranger is told of %s: %s, want %s", path, got.Body, want)
+			t.Errorf("unauthenticated GET %s: %s, want %s", path, got.Body, want)
 		}
 	}
 	w.steps([]step{

@@ -36,24 +36,24 @@ func (s *stuckAPI) routes() []api.Route {
 }
 
 const (
-	maxStuck            = 100         // of each kind: a list of thousands would explain nothing
+	maxStuck            = 100         // entries per category; a list of thousands would not help
 	recentConnectionAge = time.Minute // how long a connection counts as recent
 	minChurnRate        = 0.2         // the lowest connection churn that is reported, in connections per second
 )
 
-// stuckJSON is what usually holds messages up, the worst of each kind first. Each node finds its own part, so that what
-// travels is as little as what is wrong; queues that nobody leads are nobody's part, and found by who is asked.
+// stuckJSON lists common causes of stalled messages, worst first in each category. Each node finds its own problems and
+// sends only those. The node that serves the request adds the leaderless queues.
 type stuckJSON struct {
-	Blocked        []stuckClient       `json:"blocked"`        // publishers that wait
-	Leaderless     []leaderlessQueue   `json:"leaderless"`     // that take and deliver nothing
-	Unacknowledged []stuckQueue        `json:"unacknowledged"` // whose consumers have messages and answer none
-	Unconsumed     []stuckQueue        `json:"unconsumed"`     // with messages, without consumers
-	Undelivered    []stuckQueue        `json:"undelivered"`    // with both, and nothing moves
+	Blocked        []stuckClient       `json:"blocked"` // blocked publishers
+	Leaderless     []leaderlessQueue   `json:"leaderless"`
+	Unacknowledged []stuckQueue        `json:"unacknowledged"` // consumers hold messages but acknowledge none
+	Unconsumed     []stuckQueue        `json:"unconsumed"`     // ready messages but no consumers
+	Undelivered    []stuckQueue        `json:"undelivered"`    // ready messages and consumers, but no deliveries
 	Paused         []stuckQueue        `json:"paused"`         // with ready messages
-	Unroutable     []stuckChannel      `json:"unroutable"`     // that publish what no queue is bound for
+	Unroutable     []stuckChannel      `json:"unroutable"`     // channels that publish unroutable messages
 	Transactional  []stuckChannel      `json:"transactional"`
-	Turnover       float64             `json:"turnover" renamed:"connection_churn_rate"` // connections opened and closed per second; 0 if below minChurnRate
-	Newcomers      []recentConnections `json:"newcomers" renamed:"recent_connections"`
+	ChurnRate      float64             `json:"turnover" renamed:"connection_churn_rate"` // connections opened and closed per second; 0 if below minChurnRate
+	Recent         []recentConnections `json:"newcomers" renamed:"recent_connections"`
 }
 
 type stuckClient struct {
@@ -69,7 +69,7 @@ type leaderlessQueue struct {
 	Name    string   `json:"name"`
 	VHost   string   `json:"vhost"`
 	Members []string `json:"members"` // nodes with a replica
-	Online  []string `json:"online"`  // of them, those that can elect a leader: it takes a majority
+	Online  []string `json:"online"`  // the members that can vote; an election needs a majority
 }
 
 type stuckQueue struct {
@@ -85,7 +85,7 @@ type stuckQueue struct {
 type stuckChannel struct {
 	Connection      stuckClient `json:"connection"`
 	Number          uint16      `json:"number"`
-	Returned        float64     `json:"returned"` // messages a second
+	Returned        float64     `json:"returned"` // messages per second
 	Dropped         float64     `json:"dropped"`
 	Uncommitted     int64       `json:"messages_uncommitted"`
 	UncommittedAcks int64       `json:"acks_uncommitted"`
@@ -95,25 +95,25 @@ type stuckChannel struct {
 type recentConnections struct {
 	User             string `json:"user"`
 	PeerHost         string `json:"peer_host"`
-	UserProvidedName string `json:"user_provided_name,omitempty"` // of one of them
+	UserProvidedName string `json:"user_provided_name,omitempty"` // the name of one of the connections
 	Connections      int    `json:"connections"`
 }
 
-// stuck answers with what the caller may know of it.
+// stuck serves the problems that the caller may see.
 func (s *stuckAPI) stuck(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	caller := api.CallerOf(r.Context())
-	ask := nodequery.Request{Kind: nodequery.Stuck, Limit: maxStuck, VHosts: s.defs.Visible(r.Context(), nil)}
+	request := nodequery.Request{Kind: nodequery.Stuck, Limit: maxStuck, VHosts: s.defs.Visible(r.Context(), nil)}
 	if !caller.CanMonitor() {
-		ask.Name = caller.User()
+		request.Name = caller.User()
 	}
 	var sum stuckJSON
-	for _, part := range nodequery.Collect[stuckJSON](r.Context(), s.peers, ask) {
+	for _, part := range nodequery.Collect[stuckJSON](r.Context(), s.peers, request) {
 		sum.add(&part)
 	}
-	if sum.Turnover < minChurnRate {
-		sum.Turnover, sum.Newcomers = 0, nil
+	if sum.ChurnRate < minChurnRate {
+		sum.ChurnRate, sum.Recent = 0, nil
 	}
-	sum.Leaderless = s.leaderlessQueues(r.Context(), ask.VHosts)
+	sum.Leaderless = s.leaderlessQueues(r.Context(), request.VHosts)
 	sum.cut()
 	return api.Reply(w, &sum)
 }
@@ -126,21 +126,21 @@ func (j *stuckJSON) add(part *stuckJSON) {
 	j.Paused = append(j.Paused, part.Paused...)
 	j.Unroutable = append(j.Unroutable, part.Unroutable...)
 	j.Transactional = append(j.Transactional, part.Transactional...)
-	j.Turnover += part.Turnover
-	j.Newcomers = append(j.Newcomers, part.Newcomers...)
+	j.ChurnRate += part.ChurnRate
+	j.Recent = append(j.Recent, part.Recent...)
 }
 
-// cut keeps the worst of each kind.
+// cut keeps the worst entries of each category.
 func (j *stuckJSON) cut() {
-	j.Newcomers = mergeByOrigin(j.Newcomers)
+	j.Recent = mergeByOrigin(j.Recent)
 	worst(&j.Blocked)
 	worst(&j.Leaderless)
 	worst(&j.Unacknowledged, &j.Unconsumed, &j.Undelivered, &j.Paused)
 	worst(&j.Unroutable, &j.Transactional)
-	worst(&j.Newcomers)
+	worst(&j.Recent)
 }
 
-// mergeByOrigin counts the connections of one user and host as one.
+// mergeByOrigin merges the entries with the same user and host.
 func mergeByOrigin(list []recentConnections) []recentConnections {
 	of := make(map[[2]string]recentConnections)
 	for _, n := range list {
@@ -153,11 +153,11 @@ func mergeByOrigin(list []recentConnections) []recentConnections {
 }
 
 // worst keeps the first maxStuck of each list, by how bad they are, then by name.
-func worst[T interface{ bad() (float64, string) }](lists ...*[]T) {
+func worst[T interface{ rank() (float64, string) }](lists ...*[]T) {
 	for _, list := range lists {
 		slices.SortFunc(*list, func(a, b T) int {
-			x, first := a.bad()
-			y, second := b.bad()
+			x, first := a.rank()
+			y, second := b.rank()
 			return cmp.Or(cmp.Compare(y, x), cmp.Compare(first, second))
 		})
 		*list = (*list)[:min(maxStuck, len(*list))]
@@ -165,37 +165,37 @@ func worst[T interface{ bad() (float64, string) }](lists ...*[]T) {
 	}
 }
 
-func (c stuckClient) bad() (float64, string) { return 0, c.Name }
+func (c stuckClient) rank() (float64, string) { return 0, c.Name }
 
-// bad is how many replicas have to come back until there is a leader.
-func (q leaderlessQueue) bad() (float64, string) {
+// rank orders a queue by the number of replicas that must return before it can elect a leader.
+func (q leaderlessQueue) rank() (float64, string) {
 	return float64(len(q.Members)/2 + 1 - len(q.Online)), q.VHost + "/" + q.Name
 }
-func (q stuckQueue) bad() (float64, string) {
+func (q stuckQueue) rank() (float64, string) {
 	return float64(q.Ready + q.Unacked), q.VHost + "/" + q.Name
 }
-func (n recentConnections) bad() (float64, string) {
+func (n recentConnections) rank() (float64, string) {
 	return float64(n.Connections), n.User + "@" + n.PeerHost
 }
-func (c stuckChannel) bad() (float64, string) {
+func (c stuckChannel) rank() (float64, string) {
 	return c.Returned + c.Dropped + float64(c.Uncommitted+c.UncommittedAcks), fmt.Sprintf("%s %5d", c.Connection.Name, c.Number)
 }
 
-// leaderlessQueues are those of some vhosts whose groups nobody leads.
+// leaderlessQueues returns the queues in vhosts whose groups have no leader.
 func (s *stuckAPI) leaderlessQueues(ctx context.Context, vhosts []string) (list []leaderlessQueue) {
-	sights, like := s.queueGroups.clusterViews(ctx), make(map[uint64]leaderlessQueue) // by group: its queues share all but their names
+	views, byGroup := s.queueGroups.clusterViews(ctx), make(map[uint64]leaderlessQueue) // a template per group
 	for _, plan := range s.nodes.Groups() {
-		if g := groupOf(plan, sights); g.Leader == "" {
-			like[plan.ID] = leaderlessQueue{Members: plan.Replicas, Online: g.electors()}
+		if g := groupOf(plan, views); g.Leader == "" {
+			byGroup[plan.ID] = leaderlessQueue{Members: plan.Replicas, Online: g.electors()}
 		}
 	}
-	if len(like) == 0 {
-		return nil // as nearly always: no queue is looked at for that
+	if len(byGroup) == 0 {
+		return nil // the common case, which avoids scanning the queues
 	}
 	s.defs.View(func(t *topology.Topology) {
 		for _, vhost := range vhosts {
 			for _, q := range t.Queues(vhost) {
-				if found, leaderless := like[q.Group]; leaderless {
+				if found, leaderless := byGroup[q.Group]; leaderless {
 					found.Name, found.VHost = q.Name, vhost
 					list = append(list, found)
 				}
@@ -219,12 +219,12 @@ func (s *stuckAPI) localStuck(ctx context.Context, req *nodequery.Request) (j st
 			j.Blocked = append(j.Blocked, client)
 		}
 		if now.Sub(time.UnixMilli(c.ConnectedAt)) < recentConnectionAge {
-			j.Newcomers = append(j.Newcomers, recentConnections{c.User, c.PeerHost, c.UserProvidedName, 1})
+			j.Recent = append(j.Recent, recentConnections{c.User, c.PeerHost, c.UserProvidedName, 1})
 		}
 	}
 	for _, c := range s.local.Channels("", second, &stats.Ranges{}) {
 		client, known := clients[c.ConnectionDetails.Name]
-		if !known { // it is another user's, or has come since
+		if !known { // the connection is new or belongs to another user
 			continue
 		}
 		rate := func(what string) float64 {
@@ -240,13 +240,13 @@ func (s *stuckAPI) localStuck(ctx context.Context, req *nodequery.Request) (j st
 		}
 	}
 	churn := s.observer.Totals(ctx, &stats.Ranges{}).Churn
-	j.Turnover = min(churn.Rate(stats.ChurnSchema, int(stats.ConnectionCreated)), churn.Rate(stats.ChurnSchema, int(stats.ConnectionClosed)))
+	j.ChurnRate = min(churn.Rate(stats.ChurnSchema, int(stats.ConnectionCreated)), churn.Rate(stats.ChurnSchema, int(stats.ConnectionClosed)))
 	s.addStuckQueues(ctx, &j, req)
 	j.cut()
 	return j
 }
 
-// addStuckQueues adds those of the queues that are led here.
+// addStuckQueues adds the stalled queues that this node leads.
 func (s *stuckAPI) addStuckQueues(ctx context.Context, j *stuckJSON, req *nodequery.Request) {
 	moving := func(what string) map[queue.ID]bool {
 		ids := make(map[queue.ID]bool)
@@ -260,8 +260,8 @@ func (s *stuckAPI) addStuckQueues(ctx context.Context, j *stuckJSON, req *nodequ
 		values := slices.DeleteFunc(s.observer.Values(ctx, false, of), func(v leader.Value) bool { return moving[v.Queue] })
 		return s.stuckQueues(ctx, s.largest(values, req.VHosts, req.Limit))
 	}
-	when := func(so bool, messages uint64) float64 {
-		if !so {
+	when := func(matches bool, messages uint64) float64 {
+		if !matches {
 			return 0
 		}
 		return float64(messages)
@@ -297,12 +297,12 @@ func (s *stuckAPI) stuckQueues(ctx context.Context, found []queueName) (list []s
 	for i := range found {
 		ids[i] = found[i].id
 	}
-	figures := make(map[queue.ID]observe.Queue)
+	byID := make(map[queue.ID]observe.Queue)
 	for _, q := range s.observer.Queues(ctx, ids, &stats.Ranges{}) {
-		figures[q.Queue] = q
+		byID[q.Queue] = q
 	}
 	for _, f := range found {
-		if q, led := figures[f.id]; led {
+		if q, led := byID[f.id]; led {
 			list = append(list, stuckQueue{f.name, f.vhost, q.Ready, q.Unacked, q.Consumers, api.Milliseconds(q.OldestReady), api.Milliseconds(q.OldestUnacked)})
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// stalled is a world in which something is wrong of every kind.
+// stalled returns a world with a problem in every category.
 func stalled(t *testing.T) *world {
 	w := newWorld(t)
 	w.addUser("boss", "monitoring", "/")
@@ -31,13 +31,13 @@ func stalled(t *testing.T) *world {
 		{Number: 2, User: "clerk", ConnectionDetails: ConnectionDetails{Name: "a"}, MessageStats: statsMap{"return_unroutable_details": details{Rate: 2}, "drop_unroutable_details": details{Rate: 1.5}}},
 	}
 	for i, f := range []leader.Figures{
-		{Ready: 9},                            // nobody consumes
-		{Ready: 4, Consumers: 1},              // nothing is given out
-		{Unacked: 7, Consumers: 2},            // nothing is answered
-		{Ready: 5, Unacked: 5, Consumers: 1},  // it works
-		{Ready: 20},                           // likewise nobody, and more
-		{Consumers: 3},                        // it has nothing to do
-		{Ready: 1, Unacked: 2, Consumers: 10}, // neither is given out nor answered
+		{Ready: 9},                            // no consumers
+		{Ready: 4, Consumers: 1},              // no deliveries
+		{Unacked: 7, Consumers: 2},            // no acknowledgements
+		{Ready: 5, Unacked: 5, Consumers: 1},  // healthy
+		{Ready: 20},                           // no consumers, with a larger backlog
+		{Consumers: 3},                        // idle
+		{Ready: 1, Unacked: 2, Consumers: 10}, // neither deliveries nor acknowledgements
 	} {
 		declare(t, w, fmt.Sprintf("q%d", i+1))
 		f.Queue, f.VHost = queue.ID(i+1), "/"
@@ -68,7 +68,7 @@ func TestWhatHoldsMessagesUpIsFound(t *testing.T) {
 		`"connection_churn_rate":1,"recent_connections":[{"user":"boss","peer_host":"h","user_provided_name":"mine","connections":2},{"user":"clerk","peer_host":"h","connections":1}]}`; answer.Code != http.StatusOK || answer.Body.String() != want {
 		t.Errorf("%d %s\nwant %s", answer.Code, answer.Body, want)
 	}
-	// Who monitors nothing and may enter no virtual host knows of its own clients.
+	// A user without the monitoring tag or any virtual host sees only its own clients.
 	answer = w.as("clerk", "GET /api/warren/stuck")
 	if want := `{"blocked":[],"leaderless":[],"unacknowledged":[],"unconsumed":[],"undelivered":[],"paused":[],` + unroutable + `,"transactional":[],` +
 		`"turnover":1,"newcomers":[{"user":"clerk","peer_host":"h","connections":1}],` +
@@ -77,7 +77,7 @@ func TestWhatHoldsMessagesUpIsFound(t *testing.T) {
 	}
 }
 
-// A queue that nobody leads is in no node's part. What lacks most replicas comes first.
+// No node reports a leaderless queue. The queue that lacks the most replicas comes first.
 func TestQueuesThatNobodyLeadsAreFound(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("boss", "monitoring", "/")
@@ -92,7 +92,7 @@ func TestQueuesThatNobodyLeadsAreFound(t *testing.T) {
 	const oneLeft = `"vhost":"/","members":["n1","n2","n3"],"online":["n1"]}`
 	for user, want := range map[string]string{
 		"boss":  `"leaderless":[{"name":"gone","vhost":"/","members":["n2","n3","n4"],"online":[]},{"name":"a",` + oneLeft + `,{"name":"b",` + oneLeft + `],`,
-		"clerk": `"leaderless":[],`, // may enter no virtual host
+		"clerk": `"leaderless":[],`, // has access to no virtual host
 	} {
 		if answer := w.as(user, "GET /api/warren/stuck"); answer.Code != http.StatusOK || !strings.Contains(answer.Body.String(), want) {
 			t.Errorf("%s: %d %s\nwant %s", user, answer.Code, answer.Body, want)
@@ -100,7 +100,7 @@ func TestQueuesThatNobodyLeadsAreFound(t *testing.T) {
 	}
 }
 
-// However much is wrong, a node tells the others no more than is shown.
+// A node sends no more entries than the response can show.
 func TestWhatHoldsMessagesUpIsTheWorst(t *testing.T) {
 	w := newWorld(t)
 	for i := range 3 * maxStuck {
@@ -111,6 +111,6 @@ func TestWhatHoldsMessagesUpIsTheWorst(t *testing.T) {
 		t.Errorf("%d with %d: %.200s", code, n, got)
 	}
 	if perClient := w.told / (3 * maxStuck); perClient > 60 {
-		t.Errorf("nodes told %d bytes", w.told)
+		t.Errorf("nodes sent %d bytes", w.told)
 	}
 }

@@ -12,8 +12,9 @@ type toleranceJSON struct {
 }
 
 // tolerance counts the live voters of every group.
-func tolerance(h Health, sights []Sight, groups []groupJSON) toleranceJSON {
-	t := toleranceJSON{Metadata: max(spareVoters(len(liveMetadataVoters(h, sights)), h.MetadataVoters), -1), LimitingGroups: []uint64{}, UnavailableGroups: []uint64{}}
+func tolerance(h Health, views []Sight, groups []groupJSON) toleranceJSON {
+	t := toleranceJSON{Metadata: max(spareVoters(len(liveMetadataVoters(h, views)), h.MetadataVoters), -1),
+		LimitingGroups: []uint64{}, UnavailableGroups: []uint64{}}
 	least := t.Metadata
 	for i := range groups {
 		least = min(least, groups[i].spareVoters())
@@ -31,8 +32,8 @@ func tolerance(h Health, sights []Sight, groups []groupJSON) toleranceJSON {
 }
 
 // liveMetadataVoters names the voters of the meta group that have responded and can vote.
-func liveMetadataVoters(h Health, sights []Sight) (live []string) {
-	for _, s := range sights {
+func liveMetadataVoters(h Health, views []Sight) (live []string) {
+	for _, s := range views {
 		if slices.Contains(h.MetadataNodes, s.Node) && !s.MetadataLost {
 			live = append(live, s.Node)
 		}
@@ -41,8 +42,8 @@ func liveMetadataVoters(h Health, sights []Sight) (live []string) {
 }
 
 // metadataNeeds reports whether the meta group would have no majority without the node.
-func metadataNeeds(node string, h Health, sights []Sight) bool {
-	live := liveMetadataVoters(h, sights)
+func metadataNeeds(node string, h Health, views []Sight) bool {
+	live := liveMetadataVoters(h, views)
 	return slices.Contains(live, node) && spareVoters(len(live), h.MetadataVoters) < 1
 }
 

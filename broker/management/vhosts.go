@@ -74,7 +74,7 @@ type vhostJSON struct {
 	*vhostActivity
 }
 
-// vhostActivity is what goes on in a vhost.
+// vhostActivity holds the statistics of a virtual host.
 type vhostActivity struct {
 	lengthsJSON
 	ReceivedBytes uint64   `json:"recv_oct"`
@@ -84,15 +84,15 @@ type vhostActivity struct {
 	MessageStats  statsMap `json:"message_stats"`
 }
 
-// addActivity says of vhosts what goes on there, all over the cluster.
-func (s *vhostAPI) addActivity(ctx context.Context, list []vhostJSON, asked stats.Ranges) {
-	all := clusterTotals(ctx, s.peers, asked)
+// addActivity fills in the statistics of virtual hosts, summed over all nodes.
+func (s *vhostAPI) addActivity(ctx context.Context, list []vhostJSON, sampling stats.Ranges) {
+	all := clusterTotals(ctx, s.peers, sampling)
 	for i := range list {
 		v := all.of([]string{list[i].Name})
-		data := statsOf(stats.VHostSchema, &v.Activity, &asked, stats.Data)
+		data := statsOf(stats.VHostSchema, &v.Activity, &sampling, stats.Data)
 		a := vhostActivity{
-			lengthsJSON:  showLengths(stats.LengthSchema, &v.Lengths, &asked),
-			MessageStats: messageStats(&v, &asked),
+			lengthsJSON:  showLengths(stats.LengthSchema, &v.Lengths, &sampling),
+			MessageStats: messageStats(&v, &sampling),
 		}
 		a.ReceivedBytes, a.ReceivedMove = data["recv_oct"].(uint64), data["recv_oct_details"].(details)
 		a.SentBytes, a.SentMove = data["send_oct"].(uint64), data["send_oct_details"].(details)
@@ -100,10 +100,10 @@ func (s *vhostAPI) addActivity(ctx context.Context, list []vhostJSON, asked stat
 	}
 }
 
-// messageStats is message_stats of a vhost, or of the sum of some.
-func messageStats(v *observe.VHost, asked *stats.Ranges) statsMap {
-	m := statsOf(stats.VHostSchema, &v.Activity, asked, stats.Rates)
-	maps.Copy(m, statsOf(stats.DiskSchema, &v.Disk, asked, stats.Rates))
+// messageStats returns the message_stats field for one virtual host or a sum of several.
+func messageStats(v *observe.VHost, sampling *stats.Ranges) statsMap {
+	m := statsOf(stats.VHostSchema, &v.Activity, sampling, stats.Rates)
+	maps.Copy(m, statsOf(stats.DiskSchema, &v.Disk, sampling, stats.Rates))
 	return m
 }
 
@@ -123,29 +123,28 @@ func (s *vhostAPI) showVHost(v *topology.VHost) vhostJSON {
 		Metadata: m, Protected: v.Protected, Tracing: s.traces(v.Name), ClusterState: make(map[string]string),
 	}
 	for _, name := range s.nodes.Names() {
-		j.ClusterState[name] = "running" // a vhost is no process that could be down
+		j.ClusterState[name] = "running" // a virtual host has no process that could be down
 	}
 	return j
 }
 
 func (s *vhostAPI) listVHosts(w http.ResponseWriter, r *http.Request, _ api.Params) error {
-	asked, err := ranges(r)
+	sampling, err := ranges(r)
 	if err != nil {
 		return err
 	}
 	list := []vhostJSON{}
 	for _, name := range s.defs.VHosts(api.CallerOf(r.Context()).CanSeeVHost) {
-		if v, ok := s.findVHost(name); ok { // it was there a moment ago
+		if v, ok := s.findVHost(name); ok { // it may have been deleted meanwhile
 			list = append(list, s.showVHost(&v))
 		}
 	}
 	if r.URL.Query().Get("disable_stats") != "true" {
-		s.addActivity(r.Context(), list, asked)
+		s.addActivity(r.Context(), list, sampling)
 	}
 	return api.ReplyList(w, r, list)
 }
 
-// findVHost is a vhost as it is defined.
 func (s *vhostAPI) findVHost(name string) (v topology.VHost, ok bool) {
 	s.defs.View(func(t *topology.Topology) {
 		if found := t.VHost(name); found != nil {
@@ -156,7 +155,7 @@ func (s *vhostAPI) findVHost(name string) (v topology.VHost, ok bool) {
 }
 
 func (s *vhostAPI) getVHost(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	asked, err := ranges(r)
+	sampling, err := ranges(r)
 	if err != nil {
 		return err
 	}
@@ -165,7 +164,7 @@ func (s *vhostAPI) getVHost(w http.ResponseWriter, r *http.Request, p api.Params
 		return api.ErrMissing
 	}
 	list := []vhostJSON{s.showVHost(&v)}
-	s.addActivity(r.Context(), list, asked)
+	s.addActivity(r.Context(), list, sampling)
 	return api.ReplyOne(w, r, list[0])
 }
 
@@ -195,9 +194,9 @@ func (s *vhostAPI) putVHost(w http.ResponseWriter, r *http.Request, p api.Params
 			api.AddWarning(w, err.Error())
 		}
 	}
-	if maker := api.CallerOf(r.Context()); !known && !maker.Operator { // who makes a vhost may use it
-		if _, stored := s.access.User(maker.Name()); stored {
-			all := auth.Permission{User: maker.Name(), VHost: v.Name, Configure: ".*", Write: ".*", Read: ".*"}
+	if creator := api.CallerOf(r.Context()); !known && !creator.Operator { // grant the creator full permissions
+		if _, stored := s.access.User(creator.Name()); stored {
+			all := auth.Permission{User: creator.Name(), VHost: v.Name, Configure: ".*", Write: ".*", Read: ".*"}
 			if err := s.access.SetPermission(r.Context(), all); err != nil {
 				return err
 			}
@@ -224,7 +223,7 @@ func (s *vhostAPI) deleteVHost(w http.ResponseWriter, r *http.Request, p api.Par
 	return api.Done(w, false)
 }
 
-// protectionJSON is a vhost's protection from deletion. RabbitMQ lists GET for the path and fails at it.
+// protectionJSON is a virtual host's deletion protection. RabbitMQ advertises GET for this path, but fails to serve it.
 type protectionJSON struct {
 	Protected bool `json:"protected_from_deletion"`
 }
@@ -237,7 +236,7 @@ func (s *vhostAPI) vhostProtection(w http.ResponseWriter, r *http.Request, p api
 	return api.ReplyOne(w, r, protectionJSON{v.Protected})
 }
 
-// protectVHost lets a vhost be deleted only after the protection is taken away again.
+// protectVHost turns deletion protection on or off.
 func (s *vhostAPI) protectVHost(protected bool) api.Handler {
 	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
 		v, ok := s.findVHost(p["vhost"])
@@ -253,7 +252,7 @@ func (s *vhostAPI) protectVHost(protected bool) api.Handler {
 	}
 }
 
-// startVHost agrees to what is so already: a vhost is no process that could be down.
+// startVHost only validates the path, because a virtual host has no process that could be down.
 func (s *vhostAPI) startVHost(w http.ResponseWriter, _ *http.Request, p api.Params) error {
 	switch {
 	case !s.defs.HasVHost(p["vhost"]):

@@ -37,12 +37,12 @@ func (s *loginAPI) routes() []api.Route {
 	}
 }
 
-// whoamiJSON is the caller as it is told of itself.
+// whoamiJSON describes the caller.
 type whoamiJSON struct {
 	Name string   `json:"name"`
 	Tags []string `json:"tags"`
 	// SessionTimeout tells a browser when to ask for the password again.
-	SessionTimeout int `json:"login_session_timeout,omitempty"` // min
+	SessionTimeout int `json:"login_session_timeout,omitempty"` // minutes
 }
 
 func showCaller(c *api.Caller) whoamiJSON {
@@ -58,20 +58,20 @@ func (s *loginAPI) whoami(w http.ResponseWriter, r *http.Request, _ api.Params) 
 	return api.Reply(w, who)
 }
 
-// maxFormBytes bounds the form of a login.
+// maxFormBytes limits the size of a login form.
 const maxFormBytes = 64 << 10
 
-// loginJSON says who has logged in.
+// loginJSON is the response to a successful login.
 type loginJSON struct {
 	Token tokenJSON  `json:"token"`
 	User  whoamiJSON `json:"user"`
 }
 
-// tokenJSON is what a browser sends from then on, in the Authorization header; nothing is kept here.
+// tokenJSON is the Authorization header for a browser's later requests. The server keeps no session.
 type tokenJSON struct {
 	Scheme string  `json:"type"`
 	Value  string  `json:"value"`
-	Lasts  float64 `json:"expires_in,omitempty"` // seconds; 0: nobody knows
+	Lasts  float64 `json:"expires_in,omitempty"` // seconds; 0 if unknown
 }
 
 // login checks the credentials in a form: a name and a password, or an identity provider's code.
@@ -105,12 +105,12 @@ func (s *loginAPI) login(w http.ResponseWriter, r *http.Request, _ api.Params) e
 	return api.Reply(w, loginJSON{given, showCaller(c)})
 }
 
-// logout has nothing to do: a browser forgets by itself.
+// logout does nothing, because only the browser stores the credentials.
 func (s *loginAPI) logout(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
 	return api.Done(w, false)
 }
 
-// tryLogin says whether a client of the node's machine would be let in with a password.
+// tryLogin checks whether a local client could log in with the given password.
 func (s *loginAPI) tryLogin(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	f, err := api.Body(r, "username", "password")
 	if err != nil {

@@ -33,9 +33,9 @@ func (s *Attempts) Routes() []api.Route {
 	}
 }
 
-// attemptsJSON is how often clients tried to log in on a node.
+// attemptsJSON counts the login attempts on a node.
 type attemptsJSON struct {
-	RemoteAddress *string `json:"remote_address,omitempty"` // with Username: where sources are told apart
+	RemoteAddress *string `json:"remote_address,omitempty"` // set, like Username, only in the list by source
 	Username      *string `json:"username,omitempty"`
 	Protocol      string  `json:"protocol"`
 	Attempts      uint64  `json:"auth_attempts"`
@@ -54,7 +54,7 @@ func describeAttempts(counted []auth.SourceTally, sources bool) (list []attempts
 	return list
 }
 
-// Local are this node's, or let it count anew.
+// Local serves a node query that lists or resets this node's counters.
 func (s *Attempts) Local(kind nodequery.Kind) [][]byte {
 	switch kind {
 	case nodequery.Attempts:
@@ -67,7 +67,7 @@ func (s *Attempts) Local(kind nodequery.Kind) [][]byte {
 	return nil
 }
 
-// listAttempts is /api/auth/attempts/{node}, or what is below it about sources.
+// listAttempts serves a node's counters by protocol or by source.
 func (s *Attempts) listAttempts(kind nodequery.Kind) api.Handler {
 	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
 		if !slices.Contains(s.Nodes.Names(), p["node"]) {
@@ -83,11 +83,11 @@ func (s *Attempts) listAttempts(kind nodequery.Kind) api.Handler {
 			}
 			return api.Reply(w, list)
 		}
-		return api.Reply(w, "not_available") // the node does not answer
+		return api.Reply(w, "not_available") // the node did not respond
 	}
 }
 
-// resetAttempts lets a node count anew, sources as well.
+// resetAttempts resets a node's counters, both by protocol and by source.
 func (s *Attempts) resetAttempts(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	for _, a := range s.Peers.Query(r.Context(), nodequery.Request{Kind: nodequery.ResetAttempts, Name: p["node"]}) {
 		if a.Node == p["node"] {

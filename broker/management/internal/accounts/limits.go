@@ -45,13 +45,13 @@ func (s *Limits) Routes() []api.Route {
 type vhostLimitsJSON struct {
 	VHost string           `json:"vhost"`
 	Value map[string]int64 `json:"value"`
-	Usage map[string]int64 `json:"usage,omitempty"` // of the quotas among the limits
+	Usage map[string]int64 `json:"usage,omitempty"` // current usage of each quota
 }
 
 type userLimitsJSON struct {
 	User  string           `json:"user"`
 	Value map[string]int64 `json:"value"`
-	Usage map[string]int64 `json:"usage,omitempty"` // of the quotas among the limits
+	Usage map[string]int64 `json:"usage,omitempty"` // current usage of each quota
 }
 
 func (s *Limits) vhostLimits(ctx context.Context, p api.Params) []vhostLimitsJSON {
@@ -93,7 +93,6 @@ func (s *Limits) quotaUsage(t quota.Tenant) map[string]int64 {
 	return used
 }
 
-// readLimit reads a limit's value; where it is none it answers the request.
 func readLimit(r *http.Request, name string, parse func(spec.Object) (map[string]int64, string)) (n int64, err error) {
 	f, err := api.Body(r, "value")
 	if err != nil {
@@ -106,7 +105,7 @@ func readLimit(r *http.Request, name string, parse func(spec.Object) (map[string
 	return limits[name], nil
 }
 
-// withLimit is a copy of limits with one more, or with one less.
+// withLimit returns a copy of limits in which name is set to value, or removed if value is nil.
 func withLimit(limits map[string]int64, name string, value *int64) map[string]int64 {
 	limits = maps.Clone(limits)
 	if limits == nil {
@@ -172,7 +171,7 @@ func (s *Limits) deleteUserLimit(w http.ResponseWriter, r *http.Request, p api.P
 	return s.changeUserLimit(w, r, p, nil)
 }
 
-// limitsEvent is what a change of one limit did; value is nil where it is lifted.
+// limitsEvent returns the audit event for a change of a limit. A nil value clears the limit.
 func limitsEvent(of string, value *int64) string {
 	if value == nil {
 		return of + ".limits.cleared"

@@ -59,6 +59,7 @@ func (s *Permissions) Routes() []api.Route {
 	}
 }
 
+// PermissionJSON is a user's permissions in a virtual host.
 type PermissionJSON struct {
 	User      string `json:"user"`
 	VHost     string `json:"vhost"`
@@ -67,6 +68,7 @@ type PermissionJSON struct {
 	Read      string `json:"read"`
 }
 
+// TopicPermissionJSON is a user's topic permissions on an exchange.
 type TopicPermissionJSON struct {
 	User     string `json:"user"`
 	VHost    string `json:"vhost"`
@@ -81,7 +83,7 @@ func (x *PermissionJSON) Names() []string { return []string{x.VHost, x.User} }
 // Names returns the fields that the name parameter searches.
 func (x *TopicPermissionJSON) Names() []string { return []string{x.VHost, x.User, x.Exchange} }
 
-// List are those of the vhost and the user that the path names.
+// List returns the permissions that match the path's virtual host and user.
 func (s *Permissions) List(_ context.Context, p api.Params) []PermissionJSON {
 	list := []PermissionJSON{}
 	for _, x := range s.Access.Permissions() {
@@ -95,6 +97,7 @@ func (s *Permissions) List(_ context.Context, p api.Params) []PermissionJSON {
 	return list
 }
 
+// ListTopic is like List for topic permissions, and also matches the path's exchange.
 func (s *Permissions) ListTopic(_ context.Context, p api.Params) []TopicPermissionJSON {
 	list := []TopicPermissionJSON{}
 	for _, x := range s.Access.TopicPermissions() {

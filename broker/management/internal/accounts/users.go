@@ -54,6 +54,7 @@ type Store interface {
 	ClearTopicPermission(ctx context.Context, user, vhost, exchange string) error
 }
 
+// UserJSON is a user in listings and exports.
 type UserJSON struct {
 	Name             string           `json:"name"`
 	PasswordHash     string           `json:"password_hash"`
@@ -77,6 +78,7 @@ func (s *Users) user(u auth.User) UserJSON {
 	return j
 }
 
+// List returns all users.
 func (s *Users) List(context.Context, api.Params) []UserJSON {
 	list := []UserJSON{}
 	for _, u := range s.Access.Users() {
@@ -93,7 +95,7 @@ func (s *Users) getUser(w http.ResponseWriter, _ *http.Request, p api.Params) er
 	return api.Reply(w, s.user(u))
 }
 
-// isProtected tells whether a user has a tag that keeps it from being changed over HTTP. The command line may, and files of definitions.
+// isProtected reports whether a user's tag forbids changes over HTTP. The control socket and imports are exempt.
 func (s *Users) isProtected(r *http.Request, name string) bool {
 	u, _ := s.Access.User(name)
 	return !api.CallerOf(r.Context()).Operator && slices.Contains(u.Tags, "protected")
@@ -158,7 +160,7 @@ func (s *Users) deleteUser(w http.ResponseWriter, r *http.Request, p api.Params)
 	return api.Done(w, false)
 }
 
-// removeUser deletes a user and closes its connections; where it cannot, it answers the request.
+// removeUser deletes a user and closes its connections.
 func (s *Users) removeUser(r *http.Request, name string) error {
 	if err := s.Access.DeleteUser(r.Context(), name); err != nil {
 		return err
@@ -179,7 +181,7 @@ func (s *Users) usersWithoutPermissions(w http.ResponseWriter, r *http.Request, 
 	return api.ReplyList(w, r, list)
 }
 
-// deleteUsers deletes those that are there, and may be deleted.
+// deleteUsers deletes the listed users. It skips unknown and protected ones.
 func (s *Users) deleteUsers(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	f, err := api.Body(r, "users")
 	if err != nil {
@@ -204,7 +206,7 @@ func (s *Users) deleteUsers(w http.ResponseWriter, r *http.Request, _ api.Params
 	return api.Done(w, false)
 }
 
-// hashPassword is for definitions that are written by hand.
+// hashPassword serves a password hash for use in a definitions file.
 func (s *Users) hashPassword(w http.ResponseWriter, _ *http.Request, p api.Params) error {
 	hash := auth.NewPasswordHash(s.Passwords.Hashing, p["password"])
 	return api.Reply(w, map[string]string{"ok": base64.StdEncoding.EncodeToString(hash)})

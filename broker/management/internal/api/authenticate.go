@@ -12,7 +12,7 @@ import (
 
 const realm = `Basic realm="RabbitMQ Management"`
 
-// Authenticate finds out who sends a request; where it cannot, it answers it.
+// Authenticate returns the caller of a request, who must have a tag of the HTTP API. It may set response headers.
 func (s *Gate) Authenticate(w http.ResponseWriter, r *http.Request) (*Caller, error) {
 	if _, _, given := credentials(r); !given {
 		w.Header().Set("WWW-Authenticate", realm)
@@ -23,7 +23,7 @@ func (s *Gate) Authenticate(w http.ResponseWriter, r *http.Request) (*Caller, er
 	case errors.Is(err, auth.ErrLoopbackOnly):
 		s.RefuseLogin(w, r, err)
 		return nil, NotAuthorized("User can only log in via localhost")
-	case err != nil && !s.MetadataLoaded(): // a new cluster's first user, perhaps
+	case err != nil && !s.MetadataLoaded(): // the user may exist but not be loaded yet, as in a new cluster
 		return nil, Unavailable(errors.New("this node is starting and has not loaded all users yet; try again shortly"))
 	case err != nil:
 		s.RefuseLogin(w, r, err)
@@ -35,7 +35,7 @@ func (s *Gate) Authenticate(w http.ResponseWriter, r *http.Request) (*Caller, er
 	return c, nil
 }
 
-// RefuseLogin logs why a login is refused, and makes the client wait for its answer.
+// RefuseLogin logs a failed login and delays the response.
 func (s *Gate) RefuseLogin(w http.ResponseWriter, r *http.Request, err error) {
 	s.denied("from", r.RemoteAddr, "error", err)
 	if s.Penalty != nil {
@@ -43,7 +43,7 @@ func (s *Gate) RefuseLogin(w http.ResponseWriter, r *http.Request, err error) {
 	}
 }
 
-// Identify logs in with the credentials of a request; nobody counts that.
+// Identify verifies the credentials of a request without counting a login attempt.
 func (s *Gate) Identify(r *http.Request) (*Caller, error) {
 	user, password, _ := credentials(r)
 	id, err := s.LoginPassword(r.Context(), user, password, peer(r))
@@ -53,16 +53,14 @@ func (s *Gate) Identify(r *http.Request) (*Caller, error) {
 	return &Caller{From: r.RemoteAddr, Identity: id, Tags: id.Tags()}, nil
 }
 
-// CountAttempt counts every request as RabbitMQ does: one that its caller has no right to has
-// failed. Those without credentials attempt nothing.
+// CountAttempt counts a request with credentials as a login attempt. As in RabbitMQ, an unauthorized one is a failure.
 func (s *Gate) CountAttempt(r *http.Request, ok bool) {
 	if user, _, given := credentials(r); given {
 		s.Counters.Count(httpProtocol, peer(r), user, ok)
 	}
 }
 
-// credentials are those of the Authorization header: a user and its password, or a
-// token, which says itself whose it is.
+// credentials parses the Authorization header. A bearer token is returned as the password of an empty user.
 func credentials(r *http.Request) (user, password string, given bool) {
 	if user, password, given = r.BasicAuth(); given {
 		return user, password, true
@@ -74,7 +72,7 @@ func credentials(r *http.Request) (user, password string, given bool) {
 // denied logs why a request was refused.
 func (s *Gate) denied(args ...any) { s.refusals.Log(s.Logger, "HTTP access denied", args...) }
 
-// peer is where a request came from; nil when that is no address of a network.
+// peer returns the client's address, or nil if it is not an IP address.
 func peer(r *http.Request) net.Addr {
 	at, err := netip.ParseAddrPort(r.RemoteAddr)
 	if err != nil {
@@ -83,7 +81,8 @@ func peer(r *http.Request) net.Addr {
 	return net.TCPAddrFromAddrPort(at)
 }
 
+// BasicAuthDisabled is the reason for refusing a password when only tokens are accepted.
 const BasicAuthDisabled = "HTTP access denied: basic auth disabled"
 
-// httpProtocol is how attempts to log in at the HTTP API are called.
+// httpProtocol is the protocol name in the counters of login attempts.
 const httpProtocol = "http"

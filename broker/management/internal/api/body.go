@@ -9,13 +9,12 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 )
 
-// DefaultMaxBodyBytes is RabbitMQ's usual bound of a request's body.
+// DefaultMaxBodyBytes is RabbitMQ's default size limit of a request body.
 const DefaultMaxBodyBytes = 20_000_000
 
-// Body reads the JSON object of a request, which must have the keys. Where it
-// cannot, it answers the request and ok is false.
+// Body parses a request body as a JSON object that must have the given keys.
 func Body(r *http.Request, keys ...string) (f spec.Object, err error) {
-	raw, err := io.ReadAll(r.Body) // which has its bound
+	raw, err := io.ReadAll(r.Body) // the server limits its size
 	if err != nil {
 		return nil, BadRequest("Exceeded HTTP request body size limit")
 	}
@@ -26,14 +25,14 @@ func Body(r *http.Request, keys ...string) (f spec.Object, err error) {
 	if reason != "" {
 		return nil, BadRequest(reason)
 	}
-	var lacking []string
+	var missing []string
 	for _, key := range keys {
 		if _, there := f[key]; !there {
-			lacking = append(lacking, "{key_missing,"+policy.Atom(key)+"}")
+			missing = append(missing, "{key_missing,"+policy.Atom(key)+"}")
 		}
 	}
-	if len(lacking) > 0 {
-		return nil, BadRequest("[" + strings.Join(lacking, ",") + "]")
+	if len(missing) > 0 {
+		return nil, BadRequest("[" + strings.Join(missing, ",") + "]")
 	}
 	return f, nil
 }

@@ -9,8 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/events"
 )
 
-// The tags that let a user use the HTTP API. An administrator may do what all others
-// may, and whoever has one of them may do what needs management.
+// The user tags of the HTTP API. administrator implies all others, and every tag implies management.
 const (
 	tagManagement    = "management"
 	tagPolicymaker   = "policymaker"
@@ -18,29 +17,28 @@ const (
 	TagAdministrator = "administrator"
 )
 
-// Caller is who sends a request.
+// Caller is the sender of a request. The zero value has no permissions.
 type Caller struct {
-	From string // the address it came from
+	From string // the client's address
 
-	Identity *auth.Identity // nil for the operator of this machine, and for nobody
+	Identity *auth.Identity // nil for the control socket and for unauthenticated clients
 	Tags     []string
-	// Operator came through the control socket, which its file's permissions decide, and
-	// may do everything.
+	// Operator grants full access. It is set for the control socket, which file permissions protect.
 	Operator bool
-	// configured is what the node's configuration has done, as an operator.
+	// configured marks changes made by the node's configuration. It implies Operator.
 	configured bool
-	// Watching is whose stream of events looks again and again: that is no login each time, nor
-	// news for the log.
+	// Watching marks the polls of an event stream. They are not counted as logins, and Refuse does not log them.
 	Watching bool
 }
 
-// ConfigurationCaller is the node's, or a file that it names.
+// ConfigurationCaller returns the caller for changes by the configuration. from names the node or a file.
 func ConfigurationCaller(from string) *Caller {
 	return &Caller{Operator: true, configured: true, From: from}
 }
 
 type callerKey struct{}
 
+// WithCaller returns a context that carries c, also as the actor of broker events.
 func WithCaller(ctx context.Context, c *Caller) context.Context {
 	actor := c.User()
 	if c.Operator && !c.configured {
@@ -49,16 +47,16 @@ func WithCaller(ctx context.Context, c *Caller) context.Context {
 	return context.WithValue(events.WithActor(ctx, actor), callerKey{}, c)
 }
 
-// CallerOf is who sent the request that ctx belongs to: every handler has one.
+// CallerOf returns the caller of the request that ctx belongs to. It never returns nil.
 func CallerOf(ctx context.Context) *Caller {
 	c, _ := ctx.Value(callerKey{}).(*Caller)
 	if c == nil {
-		return &Caller{} // who may do nothing
+		return &Caller{}
 	}
 	return c
 }
 
-// Name is who the audit says it was.
+// Name returns the caller's name in the audit log.
 func (c *Caller) Name() string {
 	switch {
 	case c.configured:
@@ -71,7 +69,7 @@ func (c *Caller) Name() string {
 	return c.Identity.Name
 }
 
-// User is the caller's, "" for the operator of this machine.
+// User returns the caller's user name, or "" for the control socket.
 func (c *Caller) User() string {
 	if c.Identity == nil {
 		return ""
@@ -83,28 +81,31 @@ func (c *Caller) tagged(tags ...string) bool {
 	return c.Operator || slices.ContainsFunc(tags, func(tag string) bool { return slices.Contains(c.Tags, tag) })
 }
 
+// CanManage reports whether the caller may use the HTTP API at all.
 func (c *Caller) CanManage() bool {
 	return c.tagged(tagManagement, tagPolicymaker, tagMonitoring, TagAdministrator)
 }
-func (c *Caller) CanMonitor() bool      { return c.tagged(tagMonitoring, TagAdministrator) }
-func (c *Caller) canSetPolicy() bool    { return c.tagged(tagPolicymaker, TagAdministrator) }
+
+// CanMonitor reports whether the caller may see all nodes and clients.
+func (c *Caller) CanMonitor() bool   { return c.tagged(tagMonitoring, TagAdministrator) }
+func (c *Caller) canSetPolicy() bool { return c.tagged(tagPolicymaker, TagAdministrator) }
+
+// IsAdministrator reports whether the caller may use every route.
 func (c *Caller) IsAdministrator() bool { return c.tagged(TagAdministrator) }
 func (c *Caller) is(user string) bool   { return c.Identity != nil && c.Identity.Name == user }
 
-// CanSeeUser says whether the connections and channels of a user are shown to the caller:
-// its own are, and all to who monitors.
+// CanSeeUser reports whether the caller may see a user's connections and channels.
 func (c *Caller) CanSeeUser(user string) bool { return c.CanMonitor() || c.is(user) }
 
-// CanAccess says whether what is in a vhost is shown to the caller.
+// CanAccess reports whether the caller may see the contents of a virtual host.
 func (c *Caller) CanAccess(vhost string) bool {
 	return c.IsAdministrator() || (c.Identity != nil && c.Identity.VHostAccess(vhost) == nil)
 }
 
-// CanSeeVHost says whether the caller is told that a vhost exists.
+// CanSeeVHost reports whether the caller may know that a virtual host exists.
 func (c *Caller) CanSeeVHost(vhost string) bool { return c.CanMonitor() || c.CanAccess(vhost) }
 
-// CanActOn says whether a caller may do something with what belongs to a user, such as a
-// connection: everything with its own, look at all when it monitors.
+// CanActOn reports whether the caller may apply an HTTP method to a user's objects, such as connections.
 func (c *Caller) CanActOn(user, method string) bool {
 	if c.is(user) || c.IsAdministrator() {
 		return true
@@ -112,12 +113,12 @@ func (c *Caller) CanActOn(user, method string) bool {
 	return method != http.MethodDelete && c.CanMonitor()
 }
 
-// CheckAccess checks one permission for a route that is not an operation of the core. If the check fails, it responds.
+// CheckAccess checks one permission for a route that is not an operation of the core.
 func CheckAccess(r *http.Request, a auth.Access, on auth.Resource) error {
 	return CheckInVHost(r, on.VHost, func(id *auth.Identity) error { return id.CheckAccess(a, on) })
 }
 
-// CheckInVHost is permits with any check in a virtual host.
+// CheckInVHost requires access to a virtual host, and then runs check. The control socket always passes.
 func CheckInVHost(r *http.Request, vhost string, check func(*auth.Identity) error) error {
 	c := CallerOf(r.Context())
 	if c.Operator {

@@ -26,13 +26,13 @@ type NodeSet interface {
 	Names() []string
 }
 
-// HasVHost says whether a vhost exists.
+// HasVHost reports whether a virtual host exists.
 func (s Catalog) HasVHost(name string) (ok bool) {
 	s.View(func(t *topology.Topology) { ok = t.VHost(name) != nil })
 	return ok
 }
 
-// known says whether the vhost and the user that a path names exist.
+// Exists reports whether the virtual host and the user in the path exist.
 func (s Catalog) Exists(p Params, findUser func(string) (auth.User, bool)) bool {
 	if v, named := p["vhost"]; named && !s.HasVHost(v) {
 		return false
@@ -45,14 +45,15 @@ func (s Catalog) Exists(p Params, findUser func(string) (auth.User, bool)) bool 
 	return true
 }
 
+// InScope reports whether vhost and user match the path, where it names them.
 func InScope(p Params, vhost, user string) bool {
 	v, oneVHost := p["vhost"]
 	u, oneUser := p["user"]
 	return (!oneVHost || v == vhost) && (!oneUser || u == user)
 }
 
-// Visible are the vhosts whose contents a list shows: the one that the path names, or
-// all that the caller has access to.
+// Visible returns the virtual hosts that a list covers: the one in the path, which the Gate has checked, or else all
+// that the caller may access.
 func (s Catalog) Visible(ctx context.Context, p Params) (vhosts []string) {
 	if vhost, one := p["vhost"]; one {
 		return []string{vhost}
@@ -60,7 +61,7 @@ func (s Catalog) Visible(ctx context.Context, p Params) (vhosts []string) {
 	return s.VHosts(CallerOf(ctx).CanAccess)
 }
 
-// VHosts are the names of those that a caller may have to do with.
+// VHosts returns the names of the matching virtual hosts.
 func (s Catalog) VHosts(which func(vhost string) bool) (names []string) {
 	s.View(func(t *topology.Topology) { names = t.VHosts() })
 	return slices.DeleteFunc(names, func(name string) bool { return !which(name) })
@@ -77,7 +78,7 @@ func (s Catalog) FindQueue(p Params) (q topology.Queue, err error) {
 	return q, err
 }
 
-// BodyIn is the body of a request for something in a vhost, which must exist.
+// BodyIn is like Body, but first requires that the path's virtual host exists.
 func (s Catalog) BodyIn(r *http.Request, p Params, keys ...string) (spec.Object, error) {
 	if !s.HasVHost(p["vhost"]) {
 		return nil, NotFound("vhost_not_found")

@@ -21,24 +21,25 @@ type Error struct {
 
 func (e *Error) Error() string { return fmt.Sprintf("HTTP %d: %v", e.Status, e.Body) }
 
-// Problem is the body of every refusal.
+// Problem is the standard body of an error response.
 type Problem struct {
 	Error  string `json:"error"`
 	Reason string `json:"reason"`
 }
 
-// DetailedProblem is a refusal with what RabbitMQ tells on its command line alone.
+// DetailedProblem adds a detail that RabbitMQ shows only on its command line.
 type DetailedProblem struct {
 	Problem
 	Detail string `json:"detail,omitempty"`
 }
 
+// MemberProblem is the body of a BadField error.
 type MemberProblem struct {
 	Error  string    `json:"error"`
 	Reason [2]string `json:"reason"`
 }
 
-// BadField refuses a member of a request's body, with its name or its value.
+// BadField returns a 400 for a field of the request body. which is the field's name or value.
 func BadField(what, which string) error {
 	return &Error{Status: http.StatusBadRequest, Body: MemberProblem{"bad_request", [2]string{what, which}}}
 }

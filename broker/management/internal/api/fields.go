@@ -10,23 +10,23 @@ import (
 	"sync"
 )
 
-// Members of objects are found by their names in JSON without making any: lists may be long, and what is
-// wanted of them small.
+// Fields are looked up by their JSON names through reflection, so that a long list need not be encoded to read a
+// column.
 
-// Field is where a struct has what encoding/json writes under a name.
+// Field locates the struct field behind a JSON name.
 type Field struct {
 	Index     []int
 	omitEmpty bool
-	Optional  bool   // left out with the struct that has it, or when empty
-	Renamed   string // the current name, if the name of this member is deprecated
+	Optional  bool   // omitted when it is empty or its embedded struct is nil
+	Renamed   string // the current name, if this name is deprecated
 }
 
-// Inline is the name of a statsMap whose members stand beside the struct's own.
+// Inline is the JSON tag of a map whose entries are encoded as fields of the enclosing struct.
 const Inline = "-"
 
-var knownFields sync.Map // map[string]jsonMember by reflect.Type
+var knownFields sync.Map // map[string]Field by reflect.Type
 
-// FieldsOf are those of a struct and of the structs that are embedded in it.
+// FieldsOf returns the fields of a struct and its embedded structs by JSON name.
 func FieldsOf(t reflect.Type) map[string]Field {
 	if known, ok := knownFields.Load(t); ok {
 		return known.(map[string]Field)
@@ -60,7 +60,7 @@ func FieldsOf(t reflect.Type) map[string]Field {
 	return members
 }
 
-// FieldAt finds a.b.c in a value; nil where there is none.
+// FieldAt returns the value at a dotted path such as a.b.c, or nil.
 func FieldAt(v reflect.Value, path string) any {
 	v = indirect(v)
 	for name := range strings.SplitSeq(path, ".") {
@@ -89,14 +89,14 @@ func fieldNamed(v reflect.Value, name string) reflect.Value {
 		}
 		return reflect.Value{}
 	}
-	found, err := v.FieldByIndexErr(m.Index) // an error: what embeds it is nil
+	found, err := v.FieldByIndexErr(m.Index) // fails if an embedded struct is nil
 	if err != nil || (m.omitEmpty && found.IsZero()) {
 		return reflect.Value{}
 	}
 	return found
 }
 
-// indirect is what pointers and interfaces lead to.
+// indirect dereferences pointers and interfaces.
 func indirect(v reflect.Value) reflect.Value {
 	for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
 		v = v.Elem()
@@ -104,13 +104,14 @@ func indirect(v reflect.Value) reflect.Value {
 	return v
 }
 
-// SortKey orders numbers before texts before all else.
+// SortKey orders numbers before strings. Other values are compared as formatted strings.
 type SortKey struct {
 	text   bool
 	number float64
 	words  string
 }
 
+// KeyOf returns the sort key of a value.
 func KeyOf(v any) SortKey {
 	switch r := reflect.ValueOf(v); {
 	case r.CanInt():
@@ -122,11 +123,12 @@ func KeyOf(v any) SortKey {
 	case r.Kind() == reflect.String:
 		return SortKey{text: true, words: r.String()}
 	case v == nil:
-		return SortKey{text: true} // before all texts
+		return SortKey{text: true} // sorts before all strings
 	}
 	return SortKey{text: true, words: fmt.Sprint(v)}
 }
 
+// Compare is like cmp.Compare.
 func (a SortKey) Compare(b SortKey) int {
 	if a.text != b.text {
 		if b.text {

@@ -11,12 +11,12 @@ import (
 	"unicode/utf8"
 )
 
-// Escaped writes a segment so that it means itself wherever it is read.
+// Escaped percent-encodes a path segment, including +, which some clients decode as a space.
 func Escaped(segment string) string {
 	return strings.ReplaceAll(url.PathEscape(segment), "+", "%2B")
 }
 
-// WholeCharacters cuts off the character that a text ends in the middle of.
+// WholeCharacters removes an incomplete UTF-8 sequence from the end of text.
 func WholeCharacters(text []byte) []byte {
 	for i := len(text) - 1; i >= max(0, len(text)-utf8.UTFMax); i-- {
 		if utf8.RuneStart(text[i]) {
@@ -29,7 +29,7 @@ func WholeCharacters(text []byte) []byte {
 	return text
 }
 
-// Milliseconds is a time since 1970; 0 for none.
+// Milliseconds returns t in Unix milliseconds, or 0 for the zero time.
 func Milliseconds(t time.Time) int64 {
 	if t.IsZero() {
 		return 0
@@ -37,6 +37,7 @@ func Milliseconds(t time.Time) int64 {
 	return t.UnixMilli()
 }
 
+// SortedKeys returns the keys of m in ascending order.
 func SortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
 // Objects encodes each element of a list as JSON.

@@ -32,8 +32,8 @@ type PageJSON struct {
 	TotalCount    int   `json:"total_count"`
 }
 
-// ReplyList answers with a list as the query wants it: columns, sort,
-// sort_reverse, and with page also name, use_regex and page_size.
+// ReplyList responds with a list. It applies the query parameters columns, sort and sort_reverse. With page, it also
+// applies name, use_regex and page_size.
 func ReplyList[T any](w http.ResponseWriter, r *http.Request, list []T) error {
 	return ReplyListBy(w, r, namesOf[T], list)
 }
@@ -69,7 +69,7 @@ func ReplyListBy[T any](w http.ResponseWriter, r *http.Request, names func(*T) [
 	return ReplyPage(w, r, p, PageItems(list, p, reverse))
 }
 
-// namesOf are the names that an object of a list is found by.
+// namesOf returns the values of an item that the name parameter searches.
 func namesOf[T any](one *T) []string {
 	if o, ok := any(one).(interface{ Names() []string }); ok {
 		return o.Names()
@@ -78,7 +78,7 @@ func namesOf[T any](one *T) []string {
 	return []string{name}
 }
 
-// Sorted sorts a list by keys; equals stay as they were.
+// Sorted returns a copy of list, stably sorted by key.
 func Sorted[T, K any](list []T, key func(T) K, compare func(a, b K) int) []T {
 	keys := make([]K, len(list))
 	for i, one := range list {
@@ -87,7 +87,7 @@ func Sorted[T, K any](list []T, key func(T) K, compare func(a, b K) int) []T {
 	return SortedByKeys(list, keys, compare)
 }
 
-// SortedByKeys is like sorted, with keys[i] as the key of list[i].
+// SortedByKeys is like Sorted, with keys[i] as the key of list[i].
 func SortedByKeys[T, K any](list []T, keys []K, compare func(a, b K) int) []T {
 	order := make([]int, len(list))
 	for i := range order {
@@ -101,9 +101,9 @@ func SortedByKeys[T, K any](list []T, keys []K, compare func(a, b K) int) []T {
 	return in
 }
 
-// NameFilter finds the names that contain one, or match it as an expression, in whatever case; nil: all. An
-// expression may take its time with each of many names: once ctx has ended none is looked at,
-// and nobody does so while he keeps the definitions from changing.
+// NameFilter returns a case-insensitive matcher for a substring or regular expression, or nil if name is empty. An
+// expression can be slow, so it matches nothing once ctx has ended. Do not call the matcher within a View, where it
+// would block changes to the definitions.
 func NameFilter(ctx context.Context, name string, expression bool) (func(string) bool, error) {
 	if name == "" {
 		return nil, nil
@@ -122,7 +122,7 @@ func NameFilter(ctx context.Context, name string, expression bool) (func(string)
 	return func(s string) bool { return ctx.Err() == nil && p.Match(s) }, nil
 }
 
-// PageOf reads which page of a list of n is wanted, or says why there is none.
+// PageOf parses the paging parameters for a list that has n items after filtering, and total before.
 func PageOf(q url.Values, n, total int) (PageJSON, error) {
 	page, err := strconv.Atoi(q.Get("page"))
 	size := defaultPageSize
@@ -141,12 +141,12 @@ func PageOf(q url.Values, n, total int) (PageJSON, error) {
 	return PageJSON{FilteredCount: n, Page: page, PageCount: pages, PageSize: size, TotalCount: total}, nil
 }
 
-// bounds are where the page begins and ends in a list of n.
+// bounds returns the page's index range in a list of n items.
 func (p *PageJSON) bounds(n int) (first, end int) {
 	return (p.Page - 1) * p.PageSize, min(p.Page*p.PageSize, n)
 }
 
-// PageItems is the part of a list that a page shows, of the list as it is or reversed.
+// PageItems returns the items on page p of the list, or of the reversed list.
 func PageItems[T any](list []T, p PageJSON, reverse bool) []T {
 	first, end := p.bounds(len(list))
 	if !reverse {
@@ -157,19 +157,19 @@ func PageItems[T any](list []T, p PageJSON, reverse bool) []T {
 	return page
 }
 
-// ReplyPage answers with a page whose items were cut out already.
+// ReplyPage responds with a page. list holds only the items on that page.
 func ReplyPage[T any](w http.ResponseWriter, r *http.Request, p PageJSON, list []T) error {
 	p.Items = Projected(list, r.URL.Query().Get("columns"))
 	p.ItemCount = len(p.Items)
 	return Reply(w, p)
 }
 
-// ReplyOne answers with one object, or with its columns that the query wants.
+// ReplyOne responds with one object, and applies the columns parameter.
 func ReplyOne[T any](w http.ResponseWriter, r *http.Request, one T) error {
 	return Reply(w, Projected([]T{one}, r.URL.Query().Get("columns"))[0])
 }
 
-// Projected are the columns of a list's objects; "" stands for all.
+// Projected reduces each item to the comma-separated columns. If columns is "", it keeps all fields.
 func Projected[T any](list []T, columns string) []any {
 	items := make([]any, len(list))
 	for i := range list {
@@ -181,7 +181,7 @@ func Projected[T any](list []T, columns string) []any {
 	return items
 }
 
-// project keeps the columns of an object.
+// project returns the given columns of an object.
 func project(v reflect.Value, columns []string) any {
 	out := make(map[string]any, len(columns))
 	for _, c := range columns {
@@ -193,7 +193,8 @@ func project(v reflect.Value, columns []string) any {
 		path := strings.Split(c, ".")
 		for _, key := range path[:len(path)-1] {
 			next, _ := inner[key].(map[string]any)
-			if next = maps.Clone(next); next == nil { // it may be the broker's own
+			next = maps.Clone(next) // the map may be shared with the broker
+			if next == nil {
 				next = make(map[string]any)
 			}
 			inner[key] = next

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// What the broker has is read, and never written to.
+// Maps in a response may be shared with the broker.
 func TestColumnsWithinColumnsLeaveTheObjectAsItIs(t *testing.T) {
 	one := struct {
 		Definition map[string]any `json:"definition"`

@@ -6,10 +6,10 @@ import (
 	"strconv"
 )
 
-// parameter is a word of a query, or of the header.
+// parameter describes a query parameter or a request header.
 type parameter struct{ Kind, Text string }
 
-// QueryParameters are all parameters, by name.
+// QueryParameters describes every parameter that a route can declare.
 var QueryParameters = map[string]parameter{
 	"columns":      {"string", "Comma-separated fields to return. Use dots for nested fields."},
 	"sort":         {"string", "Field to sort the list by."},
@@ -48,21 +48,22 @@ var QueryParameters = map[string]parameter{
 	"interval":  {"integer", "Interval between checks for changes, in seconds. The default is 1."},
 	"X-Reason":  {"string", "Reason that is sent to the client when its connection is closed."},
 
-	"after":       {"integer", "Returns only messages or log lines after this number. Use the next field of the previous response."},
-	"lines":       {"integer", "Maximum number of log lines: 50 by default, 10,000 at most."},
-	"limit":       {"integer", "Maximum number of messages: 50 by default, 500 at most."},
-	"truncate":    {"integer", "Maximum number of bytes to return of each payload. The default is 4096."},
-	"state":       {"string", "unacknowledged returns only delivered messages that are not yet acknowledged. dead_lettered returns the dead-lettered messages that their target queues have not accepted yet."},
+	"after":    {"integer", "Returns only messages or log lines after this number. Use the next field of the previous response."},
+	"lines":    {"integer", "Maximum number of log lines: 50 by default, 10,000 at most."},
+	"limit":    {"integer", "Maximum number of messages: 50 by default, 500 at most."},
+	"truncate": {"integer", "Maximum number of bytes to return of each payload. The default is 4096."},
+	"state": {"string", "unacknowledged returns only delivered messages that are not yet acknowledged. " +
+		"dead_lettered returns the dead-lettered messages that their target queues have not accepted yet."},
 	"encoding":    {"string", "Payload encoding: auto or base64."},
 	"routing_key": {"string", "Returns only messages with this routing key, which may be empty."},
 	"header":      {"string", "Returns only messages that have this header. Use name=value to match its value too."},
 	"text":        {"string", "Returns only messages whose payload contains this text, or audit events that contain it."},
 }
 
-// QueryNumber reads a whole number of a query, at most so large; what is not there is usual.
-func QueryNumber(query url.Values, name string, usual, most uint64) (uint64, string) {
+// QueryNumber parses an integer parameter from 0 to most, with a default. The second result says why it is invalid.
+func QueryNumber(query url.Values, name string, fallback, most uint64) (uint64, string) {
 	if !query.Has(name) {
-		return usual, ""
+		return fallback, ""
 	}
 	n, err := strconv.ParseUint(query.Get(name), 10, 64)
 	if err != nil || n > most {

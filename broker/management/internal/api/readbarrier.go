@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// A node that was frozen or cut off has an old copy of users and definitions, and may reach the others again a moment
-// before it has heard what is new. Who was an administrator then must not make another one in that moment.
+// A node that was frozen or partitioned has stale users and definitions, and may reconnect shortly before it catches
+// up. In that window, a revoked administrator must not be able to create another one.
 
-// changesDefinitions tells the routes that need a majority of the cluster. All that change something are taken to, but
-// those about how a node runs, about clients and about messages: an operator needs them most when there is none.
+// changesDefinitions reports whether a route needs a majority of the cluster. Every mutating route does, except those
+// for nodes, clients and messages, which operators need most when there is no majority.
 func changesDefinitions(method, pattern string) bool {
 	begins := func(s string) bool { return strings.HasPrefix(pattern, s) }
 	ends := func(s string) bool { return strings.HasSuffix(pattern, s) }
@@ -24,10 +24,10 @@ func changesDefinitions(method, pattern string) bool {
 		!slices.ContainsFunc([]string{"/publish", "/get", "/contents", "/actions", "/leader", "/start/{node}"}, ends)
 }
 
-// exportPaths have all definitions at once.
+// exportPaths are the routes that export definitions.
 var exportPaths = []string{"/api/definitions", "/api/definitions/{vhost}", "/api/all-configuration"}
 
-// CatchUpTime is how long a node may take to catch up. Then it counts as without a majority.
+// CatchUpTime limits a read barrier. After it, the node is assumed to have no majority.
 const CatchUpTime = 4 * time.Second
 
 // readBarrier waits until this node has caught up, if the endpoint changes or exports definitions, and then authorizes

@@ -18,7 +18,7 @@ func writeJSON(w http.ResponseWriter, code int, body any) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
-	_, _ = w.Write(bytes.TrimSuffix(b.Bytes(), []byte("\n"))) // if it fails, whoever asked is gone
+	_, _ = w.Write(bytes.TrimSuffix(b.Bytes(), []byte("\n"))) // it fails only if the client has gone
 }
 
 // ReplyFound responds with body, or with 404 if it was not found.
@@ -29,7 +29,7 @@ func ReplyFound(w http.ResponseWriter, body any, found bool) error {
 	return Reply(w, body)
 }
 
-// Done is the answer to a change: 201 when it made something, 204 when not.
+// Done responds to a change with 201 if it created an object, and otherwise with 204.
 func Done(w http.ResponseWriter, created bool) error {
 	if created {
 		w.WriteHeader(http.StatusCreated)
@@ -39,7 +39,7 @@ func Done(w http.ResponseWriter, created bool) error {
 	return nil
 }
 
-// Reply responds with 200 and a JSON body. Like done, it returns nil, so that a handler can end with it.
+// Reply responds with 200 and a JSON body. Like Done, it returns nil, so that a handler can end with it.
 func Reply(w http.ResponseWriter, body any) error {
 	writeJSON(w, http.StatusOK, body)
 	return nil
@@ -51,5 +51,5 @@ func AddWarning(w http.ResponseWriter, text string) {
 	w.Header().Add("Warning", "299 - "+strconv.QuoteToASCII(text))
 }
 
-// NextLinkSuffix ends the header Link of an answer that goes on elsewhere (RFC 8288).
+// NextLinkSuffix ends a Link header that points to the continuation of a response (RFC 8288).
 const NextLinkSuffix = `>; rel="next"`

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Params are the parts of a path that its route names.
+// Params holds the unescaped path parameters by name.
 type Params map[string]string
 
 // Handler serves a request that has passed the checks of its route. It either responds or returns an error, never both.
@@ -19,13 +19,13 @@ type Handler func(w http.ResponseWriter, r *http.Request, p Params) error
 // The segments . and .. are names like any other.
 type router struct{ resources []*resource }
 
-// resource is what answers on one pattern.
+// resource holds the handlers of one path pattern.
 type resource struct {
-	pattern []string // segments; {name} stands for any but the empty one
+	pattern []string // segments; {name} matches any non-empty segment
 	methods map[string]Handler
 }
 
-// handle adds a method of a pattern such as /api/vhosts/{vhost}. A GET answers HEAD, too.
+// handle adds a handler for a pattern such as /api/vhosts/{vhost}. A GET handler also serves HEAD.
 func (rt *router) handle(method, pattern string, h Handler) {
 	segments := strings.Split(strings.TrimPrefix(pattern, "/"), "/")
 	i := slices.IndexFunc(rt.resources, func(r *resource) bool { return slices.Equal(r.pattern, segments) })
@@ -39,8 +39,7 @@ func (rt *router) handle(method, pattern string, h Handler) {
 	}
 }
 
-// find is the resource of a path, nil when there is none. Of several that match,
-// the one with the most fixed segments wins.
+// find returns the resource for a path, or nil. The match with the most fixed segments wins, then the first registered.
 func (rt *router) find(escapedPath string) (*resource, Params) {
 	path, ok := strings.CutPrefix(escapedPath, "/")
 	if !ok {

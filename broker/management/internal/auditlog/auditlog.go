@@ -32,7 +32,7 @@ type Log struct {
 	Logger       *slog.Logger
 	ClientLogger *slog.Logger // for changes by messaging clients
 
-	changes   recentEvents // by operators
+	changes   recentEvents // changes by operators
 	byClients recentEvents
 }
 
@@ -43,35 +43,35 @@ func (s *Log) Routes() []api.Route {
 	}
 }
 
-// MaxEvents is how many changes by operators a node remembers, and how many by AMQP clients,
-// which may make thousands a second; its log has them all.
+// MaxEvents is the number of audit events that a node keeps in memory. Operators and messaging clients each have this
+// limit, because clients can make thousands of changes per second. The node's log has all events.
 const MaxEvents = 1000
 
-// maxValueBytes are told of a value: clients may send long ones.
+// maxValueBytes truncates audited values, because clients can send long ones.
 const maxValueBytes = 1 << 10
 
-// AuditLine says who changed what.
+// AuditLine is an audit event.
 type AuditLine struct {
 	At      int64               `json:"at"` // ms since 1970
 	Who     string              `json:"who"`
 	From    string              `json:"from"`
 	What    string              `json:"what"`
 	Details map[string]string   `json:"details"`
-	Changes []map[string]string `json:"changes,omitempty"` // the details of each, where several share the line
+	Changes []map[string]string `json:"changes,omitempty"` // the details of each change, if several share the line
 	Node    string              `json:"node"`
-	Client  bool                `json:"client"` // it came over AMQP
+	Client  bool                `json:"client"` // a messaging client made the change
 
-	bytes int // of the details
+	bytes int // size of Details
 }
 
-// recentEvents is the newest changes that were made through this node, as JSON.
+// recentEvents holds this node's latest audit events as JSON.
 type recentEvents struct {
 	mu    sync.Mutex
 	lines tail.Lines
 }
 
 func (l *recentEvents) add(line AuditLine) {
-	text, _ := json.Marshal(&line) // nothing in it can fail
+	text, _ := json.Marshal(&line) // cannot fail for this type
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lines.Add(text)
@@ -90,7 +90,7 @@ func (l *recentEvents) all() [][]byte {
 	return all
 }
 
-// Record writes the line that says who changed what, and from where. No secret is ever in it.
+// Record audits a change by the caller of r. attrs must not contain secrets.
 func (s *Log) Record(r *http.Request, what string, attrs ...any) {
 	s.RecordAs(api.CallerOf(r.Context()), what, attrs...)
 }
@@ -106,18 +106,19 @@ func (s *Log) Finish(w http.ResponseWriter, r *http.Request, err error, created 
 	return api.Done(w, created)
 }
 
+// RecordAs is like Record for a change outside a request.
 func (s *Log) RecordAs(c *api.Caller, what string, attrs ...any) {
 	s.changes.add(s.line(s.Logger, c.Name(), c.From, what, attrs))
 }
 
-// recordChange is audit for what clients can change, too. Nothing is written if nothing changed.
+// recordChange audits a change of the topology. It records nothing if nothing changed.
 func (s *Log) recordChange(r *http.Request, c topology.Change) {
 	if what, attrs := audit.Change(&c); what != "" {
 		s.Record(r, what, attrs...)
 	}
 }
 
-// line writes a line to the log, and returns it to be remembered.
+// line logs an audit event and returns it.
 func (s *Log) line(log *slog.Logger, who, from, what string, attrs []any) AuditLine {
 	l := AuditLine{At: time.Now().UnixMilli(), Who: who, From: from, What: what, Details: make(map[string]string, len(attrs)/2), Node: s.Nodes.Self()}
 	for i := 0; i+1 < len(attrs); i += 2 {
@@ -134,7 +135,7 @@ func (s *Log) line(log *slog.Logger, who, from, what string, attrs []any) AuditL
 	return l
 }
 
-// has says whether any word of a line contains text. Of changes that share the line it leaves those that do.
+// has reports whether any field contains text. It removes the entries of l.Changes that do not.
 func (l *AuditLine) has(text string) bool {
 	if strings.Contains(l.Who, text) || strings.Contains(l.From, text) || strings.Contains(l.What, text) {
 		return true
@@ -151,8 +152,7 @@ func (l *AuditLine) has(text string) bool {
 	return len(l.Changes) > 0 || !lacks(l.Details)
 }
 
-// listAudit answers with the newest changes through all nodes, the last one first; the
-// query's text leaves those that contain it. As many by operators as by clients are kept here, too.
+// listAudit serves the audit events of all nodes, newest first and filtered by the text parameter. MaxEvents applies.
 func (s *Log) listAudit(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	text := r.URL.Query().Get("text")
 	list := []AuditLine{}
@@ -169,8 +169,8 @@ func (s *Log) listAudit(w http.ResponseWriter, r *http.Request, _ api.Params) er
 	}))
 }
 
-// Apply carries out a change of the definitions and answers the request if that fails. Something may
-// have changed then, too, as a queue is defined that is not ready yet.
+// Apply applies a command to the definitions. The change may be stored despite an error, as for a queue that is
+// declared but not ready yet.
 func (s *Log) Apply(r *http.Request, c topology.Command) (topology.Result, error) {
 	result, err := s.Defs.Apply(r.Context(), c)
 	if errors.Is(err, policy.ErrPending) { // the change is stored, but the caller audits only a success

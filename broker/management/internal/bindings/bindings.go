@@ -75,7 +75,7 @@ func (s *API) Routes() []api.Route {
 	}
 }
 
-// between answers for the bindings from an exchange to a queue, or to an exchange.
+// between serves the bindings from one exchange to one queue or exchange.
 type between struct {
 	*API
 	toExchange bool
@@ -128,7 +128,7 @@ func (s between) one(p api.Params) *topology.Binding {
 	return nil
 }
 
-// canonical is a properties key however often a client has escaped it.
+// canonical normalizes a properties key, which clients may have escaped a second time.
 func canonical(props string) string {
 	key, hash, hashed := strings.Cut(props, "~")
 	if plain, err := url.QueryUnescape(key); err == nil {
@@ -141,7 +141,7 @@ func canonical(props string) string {
 	return key
 }
 
-// escapedKey is a routing key in a properties key, where ~ has a meaning.
+// escapedKey escapes a routing key for a properties key, in which ~ is a separator.
 func escapedKey(key string) string { return strings.ReplaceAll(url.QueryEscape(key), "~", "%7E") }
 
 func (s between) get(w http.ResponseWriter, _ *http.Request, p api.Params) error {
@@ -178,7 +178,7 @@ func (s between) del(w http.ResponseWriter, r *http.Request, p api.Params) error
 	return s.Operations.Perform(w, r, b.VHost, func(session *core.Session) (bool, error) { return false, session.Unbind(r.Context(), *b) })
 }
 
-// ofExchange lists the bindings that lead from an exchange, or to one.
+// ofExchange lists the bindings that have the path's exchange as their source (from) or destination.
 func (s *API) ofExchange(from bool) func(context.Context, api.Params) []bindingJSON {
 	return func(_ context.Context, p api.Params) []bindingJSON {
 		list, name := []bindingJSON{}, spec.ExchangeName(p["exchange"])
@@ -216,6 +216,7 @@ type bindingJSON struct {
 // Names returns the fields that the name parameter searches.
 func (b *bindingJSON) Names() []string { return []string{b.Source, b.Destination, b.RoutingKey} }
 
+// Show converts a binding to its form in listings.
 func Show(b *topology.Binding) bindingJSON {
 	j := bindingJSON{b.Source, b.VHost, b.Destination, "queue", b.RoutingKey, message.JSONTable(b.Arguments), ""}
 	if b.ToExchange {
@@ -225,7 +226,7 @@ func Show(b *topology.Binding) bindingJSON {
 	return j
 }
 
-// propertiesKey names a binding among those of its two ends. The hash only has to be stable.
+// propertiesKey identifies a binding among those with the same source and destination. The hash only has to be stable.
 func propertiesKey(key string, arguments map[string]any) string {
 	switch {
 	case len(arguments) == 0 && key == "":
@@ -233,12 +234,13 @@ func propertiesKey(key string, arguments map[string]any) string {
 	case len(arguments) == 0:
 		return escapedKey(key)
 	}
-	b, _ := json.Marshal(arguments) // values of table: they can be said
+	b, _ := json.Marshal(arguments) // cannot fail for the result of JSONTable
 	hash := sha256.Sum256(b)
 	return escapedKey(key) + "~" + base64.RawURLEncoding.EncodeToString(hash[:6])
 }
 
-// implicitBindings are the bindings from the default exchange to each queue. Who knows the name of one for direct replies may answer.
+// implicitBindings returns the bindings from the default exchange to each queue. It omits direct reply queues, because
+// knowing such a name is enough to send replies.
 func implicitBindings(t *topology.Topology, vhost string) (list []bindingJSON) {
 	for _, q := range t.Queues(vhost) {
 		if !topology.IsReplyQueue(q.Name) {
@@ -248,8 +250,7 @@ func implicitBindings(t *topology.Topology, vhost string) (list []bindingJSON) {
 	return list
 }
 
-// bindings are those of the vhost that the path names, or of all; of each vhost
-// the implicit ones, from the default exchange to every queue, come first.
+// bindings lists the bindings of the visible virtual hosts. In each, the implicit bindings come first.
 func (s *API) bindings(ctx context.Context, p api.Params) []bindingJSON {
 	list := []bindingJSON{}
 	vhosts := s.Defs.Visible(ctx, p)

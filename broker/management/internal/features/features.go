@@ -42,7 +42,7 @@ type featureJSON struct {
 	ProvidedBy string `json:"provided_by"`
 }
 
-// features are those whose behaviour Warren always has: clients look for them by name, and scripts enable them.
+// features lists the flags whose behavior Warren always has. Clients look them up, and scripts enable them.
 var features = [...]struct{ name, desc string }{
 	{"classic_mirrored_queue_version", "No effect, because durable queues are always replicated"},
 	{"classic_queue_type_delivery_support", "Message delivery works the same way for all queue types"},
@@ -77,7 +77,7 @@ func (s *API) featureFlags(w http.ResponseWriter, r *http.Request, _ api.Params)
 	return api.ReplyList(w, r, list)
 }
 
-// enableFeature agrees to what is so already.
+// enableFeature succeeds for every known flag, because all are always enabled.
 func (s *API) enableFeature(w http.ResponseWriter, _ *http.Request, p api.Params) error {
 	for _, f := range features {
 		if f.name == p["name"] || p["name"] == "all" {
@@ -87,7 +87,7 @@ func (s *API) enableFeature(w http.ResponseWriter, _ *http.Request, p api.Params
 	return api.BadRequest("unsupported")
 }
 
-// deprecatedJSON is something that RabbitMQ is about to give up.
+// deprecatedJSON is a feature that RabbitMQ has deprecated.
 type deprecatedJSON struct {
 	Name       string `json:"name"`
 	Desc       string `json:"desc"`
@@ -96,12 +96,13 @@ type deprecatedJSON struct {
 	ProvidedBy string `json:"provided_by"`
 }
 
-// deprecated are those that Warren has, or accepts: nothing here goes away.
+// deprecated lists the deprecated features that Warren supports or accepts. They are not deprecated in Warren.
 var deprecated = [...]struct {
 	deprecatedJSON
-	used func(*topology.Topology, string) bool // in a vhost; nil: the definitions do not tell
+	used func(*topology.Topology, string) bool // reports use in a virtual host; nil if the definitions cannot show that
 }{
-	{deprecatedJSON{"classic_queue_mirroring", "Policies with ha-mode. They have no effect, because durable queues are always replicated", "removed", "", "rabbit"}, mirrors},
+	{deprecatedJSON{"classic_queue_mirroring", "Policies with ha-mode. They have no effect, because durable queues are always replicated",
+		"removed", "", "rabbit"}, mirrors},
 	{deprecatedJSON{"global_qos", "A prefetch limit shared by all consumers of a channel", "permitted_by_default", "", "rabbit"}, nil},
 	{deprecatedJSON{"transient_nonexcl_queues", "Queues that are neither durable nor exclusive", "permitted_by_default", "", "rabbit"}, transient},
 }
@@ -146,7 +147,7 @@ func (s *API) getVersion(w http.ResponseWriter, _ *http.Request, _ api.Params) e
 	return api.Reply(w, s.RabbitMQVersion)
 }
 
-// listExtensions answers with an empty list: of plugins' things that there are none of here.
+// listExtensions serves an empty list, because Warren has no management UI extensions.
 func listExtensions(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	return api.ReplyList(w, r, []any{})
 }

@@ -82,23 +82,23 @@ type Store interface {
 }
 
 const (
-	browseLimit    = 50   // messages of an answer, unless the request says how many
-	browseLimitMax = 500  // whatever it says
-	browsePayload  = 4096 // bytes of each payload, likewise
+	browseLimit    = 50   // default number of messages in a response
+	browseLimitMax = 500  // maximum number of messages in a response
+	browsePayload  = 4096 // default number of bytes shown of each payload
 	browseBytesMax = 16 << 20
 )
 
-// browsedMessage is a message in its queue. Times are in milliseconds, as everywhere.
+// browsedMessage is a stored message. Times are in Unix milliseconds.
 type browsedMessage struct {
 	Number       uint64 `json:"number"`
 	State        string `json:"state"`
 	Consumer     string `json:"consumer_tag,omitempty"`
 	Redelivered  bool   `json:"redelivered"`
-	Returned     uint32 `json:"returned" renamed:"requeue_count"` // times
-	Failed       uint32 `json:"failed"`                           // those that count against the delivery limit
+	Returned     uint32 `json:"returned" renamed:"requeue_count"`
+	Failed       uint32 `json:"failed"` // requeues that count against the delivery limit
 	PublishedAt  int64  `json:"published_at"`
 	ExpiresAt    int64  `json:"expires_at,omitempty"`
-	Reason       string `json:"reason,omitempty"` // of its death
+	Reason       string `json:"reason,omitempty"` // why it was dead-lettered
 	DiedAt       int64  `json:"died_at,omitempty"`
 	Exchange     string `json:"exchange"`
 	RoutingKey   string `json:"routing_key"`
@@ -106,8 +106,7 @@ type browsedMessage struct {
 	content
 }
 
-// The states of a message. A queue's dead letters that are on their way to where they
-// belong have numbers of their own, and are only shown when they are asked for.
+// The states of a message. Pending dead-lettered messages are numbered separately and listed only on request.
 const (
 	stateReady   = "ready"
 	stateUnacked = "unacknowledged"
@@ -163,8 +162,7 @@ func (s *Browser) messageQueue(r *http.Request, p api.Params) (q topology.Queue,
 	return q, nil
 }
 
-// checkAccess says whether the caller may do something as a client of AMQP; if not, it
-// answers the request.
+// checkAccess checks one permission. Unlike api.CheckAccess, it reports the cause to the caller.
 func checkAccess(r *http.Request, a auth.Access, to auth.Resource) error {
 	c := api.CallerOf(r.Context())
 	if c.Operator {
@@ -176,21 +174,21 @@ func checkAccess(r *http.Request, a auth.Access, to auth.Resource) error {
 	return nil
 }
 
-// browseMessages shows what is in a queue, page by page, and leaves it as it is.
+// browseMessages serves a page of a queue's messages without changing the queue.
 func (s *Browser) browseMessages(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	q, err := s.messageQueue(r, p)
 	if err != nil {
 		return err
 	}
 	query := r.URL.Query()
-	after, wrong1 := api.QueryNumber(query, "after", 0, 1<<63)
-	limit, wrong2 := api.QueryNumber(query, "limit", browseLimit, browseLimitMax)
-	payload, wrong3 := api.QueryNumber(query, "truncate", browsePayload, browseBytesMax)
-	filter, wrong4 := filterInQuery(query)
+	after, badAfter := api.QueryNumber(query, "after", 0, 1<<63)
+	limit, badLimit := api.QueryNumber(query, "limit", browseLimit, browseLimitMax)
+	payload, badTruncate := api.QueryNumber(query, "truncate", browsePayload, browseBytesMax)
+	filter, badFilter := filterInQuery(query)
 	state, encoding := query.Get("state"), query.Get("encoding")
 	switch {
-	case wrong1+wrong2+wrong3+wrong4 != "":
-		return api.BadRequest(cmp.Or(wrong1, wrong2, wrong3, wrong4))
+	case badAfter+badLimit+badTruncate+badFilter != "":
+		return api.BadRequest(cmp.Or(badAfter, badLimit, badTruncate, badFilter))
 	case state != "" && state != stateUnacked && state != stateDead:
 		return api.BadRequest("state must be unacknowledged or dead_lettered, or be omitted")
 	case encoding == "":
@@ -198,21 +196,21 @@ func (s *Browser) browseMessages(w http.ResponseWriter, r *http.Request, p api.P
 	case encoding != "auto" && encoding != "base64":
 		return api.BadRequest("Unsupported encoding. Please use auto or base64.")
 	}
-	look := leader.Browse{After: after, Limit: int(limit), Bytes: int(payload), Letters: state == stateDead, Held: state == stateUnacked}
-	sight, err := s.Store.Browse(r.Context(), q.ID, look, filter)
+	request := leader.Browse{After: after, Limit: int(limit), Bytes: int(payload), Letters: state == stateDead, Held: state == stateUnacked}
+	found, err := s.Store.Browse(r.Context(), q.ID, request, filter)
 	if err != nil {
 		return err
 	}
-	list := make([]browsedMessage, len(sight.Messages))
+	list := make([]browsedMessage, len(found.Messages))
 	for i := range list {
-		list[i] = showBrowsed(&sight.Messages[i], look.Letters, encoding)
+		list[i] = showBrowsed(&found.Messages[i], request.Letters, encoding)
 	}
-	return api.Reply(w, browsedJSON{list, next(sight.Next)})
+	return api.Reply(w, browsedJSON{list, next(found.Next)})
 }
 
 type browsedJSON struct {
 	Messages []browsedMessage `json:"messages"`
-	Next     *uint64          `json:"next"` // null: that was all
+	Next     *uint64          `json:"next"` // null on the last page
 }
 
 func next(n uint64) *uint64 {
@@ -222,12 +220,10 @@ func next(n uint64) *uint64 {
 	return &n
 }
 
-// operateTime is how long messages are looked for by a filter before those that were found
-// are dealt with.
+// operateTime limits the search by a filter. The operation then applies to the messages found so far.
 const operateTime = 3 * time.Second
 
-// operateMessages deletes, moves or requeues single messages: those with the numbers that
-// the request names, or that its filter finds.
+// operateMessages deletes, moves or requeues the messages that the request selects by number or by filter.
 func (s *Browser) operateMessages(what string) api.Handler {
 	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
 		q, err := s.messageQueue(r, p)
@@ -276,15 +272,14 @@ func (s *Browser) operateMessages(what string) api.Handler {
 
 type operatedJSON struct {
 	Done   uint64  `json:"done"`
-	Held   uint64  `json:"held" renamed:"unacknowledged"` // consumers have them
+	Held   uint64  `json:"held" renamed:"unacknowledged"` // skipped, because consumers hold them
 	Failed uint64  `json:"failed"`                        // could not be moved
 	Reason string  `json:"reason,omitempty"`
-	Next   *uint64 `json:"next"` // after which a filter has not looked yet; null: it has looked at all
+	Next   *uint64 `json:"next"` // the number after which to continue the search; null at the end
 }
 
-// checkMove says whether the caller may publish to where messages are to go; if not, it
-// answers the request. To a topic exchange they keep their own keys only when the caller is
-// kept from none.
+// checkMove checks that the caller may publish to the destination. Messages that go to a topic exchange may keep their
+// routing keys only if no topic permission restricts the caller.
 func (s *Browser) checkMove(r *http.Request, vhost string, to *leader.Destination) error {
 	exchange := auth.Resource{VHost: vhost, Name: to.Exchange, Exchange: true}
 	if err := checkAccess(r, auth.Write, exchange); err != nil {
@@ -293,7 +288,7 @@ func (s *Browser) checkMove(r *http.Request, vhost string, to *leader.Destinatio
 	var err error
 	topic := false
 	s.Defs.View(func(t *topology.Topology) {
-		if x := t.Exchange(vhost, to.Exchange); x != nil { // else no message can be moved there
+		if x := t.Exchange(vhost, to.Exchange); x != nil { // a missing exchange receives no messages anyway
 			err, topic = topology.CheckPublish(x), x.Type == topology.Topic
 		}
 	})
@@ -311,8 +306,8 @@ func (s *Browser) checkMove(r *http.Request, vhost string, to *leader.Destinatio
 	return nil
 }
 
-// requeueTarget is where requeued messages go: dead letters that are on their way into the queue
-// again, delayed messages to where they would go later, others to the queue in which they died.
+// requeueTarget returns the destination of requeued messages. Delayed messages are routed immediately. Pending
+// dead-lettered messages return to q. Other messages return to the queue that dead-lettered them.
 func requeueTarget(q *topology.Queue, deadLettered bool) *leader.Destination {
 	switch {
 	case q.Delays != "":
@@ -353,8 +348,7 @@ func operationOf(f spec.Object) (o leader.Operation, reason string) {
 	return o, ""
 }
 
-// destinationOf is where messages are moved: {"queue": name}, or {"exchange": name} with a
-// routing_key or their own.
+// destinationOf parses the field "to": {"queue": name}, or {"exchange": name} with an optional routing_key.
 func destinationOf(f spec.Object) (*leader.Destination, string) {
 	object, _ := f["to"].(map[string]any)
 	to := spec.Object(object)
@@ -401,17 +395,17 @@ func searchOf(f spec.Object) (search messageSearch, reason string) {
 func (s *Browser) find(ctx context.Context, id queue.ID, search messageSearch, deadLettered bool) (numbers []uint64, more uint64, err error) {
 	numbers, more = []uint64{}, search.after
 	for end := time.Now().Add(operateTime); ; {
-		look := leader.Browse{After: more, Limit: search.limit - len(numbers), Letters: deadLettered}
-		sight, err := s.Store.Browse(ctx, id, look, search.filter)
+		request := leader.Browse{After: more, Limit: search.limit - len(numbers), Letters: deadLettered}
+		found, err := s.Store.Browse(ctx, id, request, search.filter)
 		if err != nil {
 			return nil, 0, err
 		}
-		for i := range sight.Messages {
-			if !sight.Messages[i].Held {
-				numbers = append(numbers, sight.Messages[i].Number)
+		for i := range found.Messages {
+			if !found.Messages[i].Held {
+				numbers = append(numbers, found.Messages[i].Number)
 			}
 		}
-		more = sight.Next
+		more = found.Next
 		if more == 0 || len(numbers) >= search.limit || time.Now().After(end) {
 			return numbers, more, nil
 		}

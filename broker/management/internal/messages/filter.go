@@ -15,18 +15,18 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// The words of a filter of messages; all that are given must hold.
+// The conditions of a message filter. A message must meet all that are given.
 const (
-	filterKey    = "routing_key" // is this
-	filterHeader = "header"      // there is one of this name; with "name=value", and it says this
-	filterText   = "text"        // is in the payload
+	filterKey    = "routing_key" // the routing key equals the value
+	filterHeader = "header"      // the header exists; with "name=value", it also has that value
+	filterText   = "text"        // the payload contains the value
 )
 
 // filterEmptyKey replaces an empty routing_key between nodes. Earlier releases would read that as
 // "any key", but they refuse a word that they do not know.
 const filterEmptyKey = "empty_routing_key"
 
-// encodeFilter checks the filter of a request, and encodes it for matchMessages.
+// encodeFilter validates the filter of a request, and encodes it for Match.
 func encodeFilter(filter map[string]any) (encoded, reason string) {
 	words := url.Values{}
 	for _, word := range slices.Sorted(maps.Keys(filter)) {
@@ -59,7 +59,7 @@ func filterInQuery(query url.Values) (encoded, reason string) {
 	return encodeFilter(filter)
 }
 
-// Match reads a filter that a node was sent by another.
+// Match decodes a filter that another node has sent.
 func Match(filter string) (func(*queue.Message) bool, error) {
 	words, err := url.ParseQuery(filter)
 	if err != nil {
@@ -81,7 +81,7 @@ func Match(filter string) (func(*queue.Message) bool, error) {
 func hasHeader(m *queue.Message, name, want string, valued bool) bool {
 	p, err := wire.ParseAcceptedProperties(format10.Properties091(m))
 	if err != nil {
-		return false // cannot be: they were checked when it was published
+		return false // unreachable: properties are validated on publish
 	}
 	v, there := p.Headers[name]
 	return there && (!valued || fmt.Sprint(message.JSONValue(v)) == want)

@@ -43,9 +43,8 @@ func (s *Client) Routes() []api.Route {
 	}
 }
 
-// withChannel answers a request with what f makes of talking to the broker as the caller,
-// or with what the broker refused, in the words of refuse.
-func (s *Client) withChannel(w http.ResponseWriter, r *http.Request, vhost string, f func(*direct.Client) (answer any, err error), refuse refusal) error {
+// withChannel runs f on an in-process client with the caller's identity, and responds with its result.
+func (s *Client) withChannel(w http.ResponseWriter, r *http.Request, vhost string, f func(*direct.Client) (response any, err error), refuse refusal) error {
 	if !s.Defs.HasVHost(vhost) {
 		return api.NotFound("vhost_not_found")
 	}
@@ -58,18 +57,18 @@ func (s *Client) withChannel(w http.ResponseWriter, r *http.Request, vhost strin
 	if err != nil {
 		return brokerError(w, r, err)
 	}
-	answer, err := f(c)
-	c.Close() // what is requeued is requeued before anybody hears of it
+	response, err := f(c)
+	c.Close() // requeues unacknowledged messages before the response is sent
 	if err != nil {
 		return refuse(w, r, err)
 	}
-	return api.Reply(w, answer)
+	return api.Reply(w, response)
 }
 
 // refusal converts an error of the broker to a response.
 type refusal func(w http.ResponseWriter, r *http.Request, err error) error
 
-// brokerError says in HTTP what a client of AMQP would have been told.
+// brokerError converts an AMQP error to an HTTP error.
 func brokerError(_ http.ResponseWriter, r *http.Request, err error) error {
 	closed, _ := errors.AsType[*direct.Closed](err)
 	switch {
@@ -79,14 +78,14 @@ func brokerError(_ http.ResponseWriter, r *http.Request, err error) error {
 		return api.NotFound("queue_not_found")
 	case closed.Code == wire.AccessRefused:
 		return api.NotAuthorized(closed.Text)
-	case closed.Code == wire.NotAllowed: // in the vhost
+	case closed.Code == wire.NotAllowed: // no access to the virtual host
 		return api.NotAuthorized("Access refused.")
 	default:
 		return api.BadRequest(closed.Error())
 	}
 }
 
-// publishError is the same for a message, where RabbitMQ has but one status for what its exchange refuses.
+// publishError is brokerError for a publish, where RabbitMQ responds to most errors with 400.
 func publishError(w http.ResponseWriter, r *http.Request, err error) error {
 	closed, ok := errors.AsType[*direct.Closed](err)
 	switch {
@@ -111,7 +110,7 @@ func timeoutOr(r *http.Request, err error) error {
 	return err
 }
 
-// gotten is a message that a caller took, or looked at.
+// gotten is a message in the response to a get.
 type gotten struct {
 	PayloadBytes int    `json:"payload_bytes"`
 	Redelivered  bool   `json:"redelivered"`
@@ -121,15 +120,14 @@ type gotten struct {
 	content
 }
 
-// content is a message's properties and as much of its payload as was asked for.
+// content is a message's properties and its payload, which may be truncated.
 type content struct {
 	Properties any    `json:"properties"`
 	Payload    string `json:"payload"`
 	Encoding   string `json:"payload_encoding"`
 }
 
-// ackMode says whether a caller takes messages at once, and else whether they are
-// rejected, and requeued; what is not answered is requeued as well.
+// ackMode says how a get settles its messages. Messages that stay unacknowledged are requeued.
 type ackMode struct{ noAck, reject, requeue bool }
 
 var ackModes = map[string]ackMode{
@@ -139,7 +137,7 @@ var ackModes = map[string]ackMode{
 	"reject_requeue_true":  {reject: true, requeue: true},
 }
 
-// maxGetBytes bounds the payloads of one answer: when they are more, it ends there.
+// maxGetBytes is the total payload size at which a get stops.
 const maxGetBytes = 64 << 20
 
 func (s *Client) getMessages(w http.ResponseWriter, r *http.Request, p api.Params) error {
@@ -169,7 +167,7 @@ func (s *Client) getMessages(w http.ResponseWriter, r *http.Request, p api.Param
 	}, brokerError)
 }
 
-// take gets up to count messages, or all there are when that is negative.
+// take gets up to count messages, or all messages if count is negative.
 func take(c *direct.Client, queue string, count int64, mode ackMode, show func(*direct.Message) content) (any, error) {
 	list, tags := []gotten{}, []uint64{}
 	for size := 0; (count < 0 || int64(len(list)) < count) && size < maxGetBytes; {
@@ -184,7 +182,7 @@ func take(c *direct.Client, queue string, count int64, mode ackMode, show func(*
 		size += len(g.Payload)
 		list, tags = append(list, g), append(tags, m.Tag)
 	}
-	if mode.reject { // at last, or the same message would come again and again
+	if mode.reject { // only at the end, or each get would return the same requeued message
 		for _, tag := range tags {
 			if err := c.Reject(tag, mode.requeue); err != nil {
 				return nil, err
@@ -194,8 +192,7 @@ func take(c *direct.Client, queue string, count int64, mode ackMode, show func(*
 	return list, nil
 }
 
-// contentOf says a message in JSON, with at most so much of its payload: as text, if it is
-// some and that is allowed.
+// contentOf truncates the payload to most bytes. It uses base64 unless encoding is "auto" and the payload is UTF-8.
 func contentOf(properties, payload []byte, most int64, encoding string) content {
 	if int64(len(payload)) > most {
 		payload = payload[:most]
@@ -207,11 +204,11 @@ func contentOf(properties, payload []byte, most int64, encoding string) content 
 	return c
 }
 
-// showProperties are those that a message has; where there are none RabbitMQ says [].
+// showProperties returns the properties that are present, or [] if there are none, as RabbitMQ does.
 func showProperties(raw []byte) any {
 	p, err := wire.ParseAcceptedProperties(raw)
 	if err != nil {
-		return []any{} // cannot be: they were checked when it was published
+		return []any{} // unreachable: properties are validated on publish
 	}
 	shown := map[string]any{}
 	for flag, property := range map[wire.PropertyFlags]struct {
@@ -219,7 +216,8 @@ func showProperties(raw []byte) any {
 		value any
 	}{
 		wire.HasContentType: {"content_type", p.ContentType}, wire.HasContentEncoding: {"content_encoding", p.ContentEncoding},
-		wire.HasHeaders: {"headers", message.JSONTable(p.Headers)}, wire.HasDeliveryMode: {"delivery_mode", p.DeliveryMode}, wire.HasPriority: {"priority", p.Priority},
+		wire.HasHeaders: {"headers", message.JSONTable(p.Headers)}, wire.HasDeliveryMode: {"delivery_mode", p.DeliveryMode},
+		wire.HasPriority:      {"priority", p.Priority},
 		wire.HasCorrelationID: {"correlation_id", p.CorrelationID}, wire.HasReplyTo: {"reply_to", p.ReplyTo}, wire.HasExpiration: {"expiration", p.Expiration},
 		wire.HasMessageID: {"message_id", p.MessageID}, wire.HasTimestamp: {"timestamp", p.Timestamp.Unix()}, wire.HasType: {"type", p.Type},
 		wire.HasUserID: {"user_id", p.UserID}, wire.HasAppID: {"app_id", p.AppID}, wire.HasClusterID: {"cluster_id", p.ClusterID},
@@ -260,7 +258,7 @@ func (s *Client) publishMessage(w http.ResponseWriter, r *http.Request, p api.Pa
 	}, publishError)
 }
 
-// payloadOf is the payload that a request publishes; where it cannot be read it answers the request.
+// payloadOf decodes the payload of a publish request.
 func payloadOf(f spec.Object) (payload []byte, err error) {
 	text, ok := f["payload"].(string)
 	if !ok {
@@ -279,7 +277,7 @@ func payloadOf(f spec.Object) (payload []byte, err error) {
 	return nil, api.BadField("unsupported_encoding", fmt.Sprint(f["payload_encoding"]))
 }
 
-// readProperties makes a message's properties of a JSON object; where it cannot it answers the request.
+// readProperties converts a JSON object to encoded message properties.
 func readProperties(v any) (raw []byte, err error) {
 	object, ok := v.(map[string]any)
 	if list, empty := v.([]any); !ok && v != nil && !(empty && len(list) == 0) {
@@ -324,7 +322,7 @@ func readProperties(v any) (raw []byte, err error) {
 	}
 	if headers, there := object["headers"]; there {
 		if list, is := headers.([]any); is && len(list) == 0 {
-			headers = map[string]any{} // what PHP makes of an empty one
+			headers = map[string]any{} // PHP encodes an empty map as []
 		}
 		if p.Headers, ok = headers.(map[string]any); !ok {
 			return nil, api.BadRequest("headers must be an object")

@@ -127,7 +127,7 @@ func (s *Browser) changeScheduled(w http.ResponseWriter, r *http.Request, p api.
 	}
 }
 
-// dueInBody reads the new due time. If there is none, it responds to the request.
+// dueInBody reads the new due time from the request body.
 func dueInBody(r *http.Request, now time.Time) (due int64, err error) {
 	f, err := api.Body(r, "deliver_at")
 	if err != nil {

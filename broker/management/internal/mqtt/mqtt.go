@@ -97,7 +97,6 @@ type mqttSessionJSON struct {
 func (m *mqttSessionJSON) Names() []string { return []string{m.ClientID} }
 
 // checkTopic checks the virtual host, the caller's permission on the MQTT exchange, and the topic if the path has one.
-// If it returns false, it has responded.
 func (s *API) checkTopic(r *http.Request, p api.Params, a auth.Access) error {
 	if !s.Defs.HasVHost(p["vhost"]) {
 		return api.ErrMissing
@@ -178,7 +177,7 @@ func (s *API) deleteRetained(w http.ResponseWriter, r *http.Request, p api.Param
 	return api.Done(w, false)
 }
 
-// remove applies a command and reports whether it removed something. If not, it has responded.
+// remove applies a command. It returns api.ErrMissing if the command removed nothing.
 func (s *API) remove(r *http.Request, c mqttstate.Command) error {
 	switch result, err := s.Store.Apply(r.Context(), c); {
 	case result.Removed && err == nil:

@@ -33,13 +33,13 @@ func (s *Globals) Routes() []api.Route {
 	}
 }
 
-// GlobalJSON is one of the whole cluster.
+// GlobalJSON is a global parameter.
 type GlobalJSON struct {
 	Name  string `json:"name"`
 	Value any    `json:"value"`
 }
 
-// globals are the parameters of the cluster: its name and its id are always among them.
+// globals returns the global parameters, which always include the cluster's name and ID.
 func (s *Globals) globals(context.Context, api.Params) []GlobalJSON {
 	list := []GlobalJSON{}
 	s.Defs.View(func(t *topology.Topology) {
@@ -99,27 +99,27 @@ func (s *Globals) deleteGlobal(w http.ResponseWriter, r *http.Request, p api.Par
 	return s.Audit.Finish(w, r, err, false, "parameter.cleared", "component", "global", "name", p["name"])
 }
 
-// ClusterName is what the cluster is called: as it was named last, or as it is configured.
+// ClusterName returns the global parameter cluster_name, or else the configured name.
 func (s *Globals) ClusterName() string {
 	g, _ := s.findGlobal(clusterName)
 	name, _ := g.Value.(string)
 	return name
 }
 
-// ClusterTags are those of the global parameter by which RabbitMQ keeps them, or as configured.
+// ClusterTags returns the global parameter cluster_tags, or else the configured tags.
 func (s *Globals) ClusterTags() map[string]string {
 	g, known := s.findGlobal(clusterTags)
 	if !known {
 		return s.DefaultTags
 	}
 	tags := make(map[string]string)
-	switch told := g.Value.(type) {
+	switch stored := g.Value.(type) {
 	case map[string]any:
-		for name, value := range told {
+		for name, value := range stored {
 			tags[name] = fmt.Sprint(value)
 		}
-	case []any: // pairs, which rabbitmqctl makes of a map when it exports definitions
-		for _, one := range told {
+	case []any: // rabbitmqctl exports a map as a list of pairs
+		for _, one := range stored {
 			if pair, _ := one.([]any); len(pair) == 2 {
 				tags[fmt.Sprint(pair[0])] = fmt.Sprint(pair[1])
 			}

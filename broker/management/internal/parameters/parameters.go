@@ -56,7 +56,7 @@ const (
 	clusterID   = "internal_cluster_id"
 )
 
-// ParametersOf are all parameters of a vhost, in RabbitMQ's sense.
+// ParametersOf returns a virtual host's parameters. As in RabbitMQ, they include its operator policies and limits.
 func ParametersOf(t *topology.Topology, vhost string) (list []ParameterJSON) {
 	for _, x := range t.Policies(vhost, true) {
 		j := ShowPolicy(vhost, x)
@@ -94,6 +94,7 @@ func (s *Runtime) parameters(ctx context.Context, p api.Params) []ParameterJSON 
 	return list
 }
 
+// Find returns the parameter in the path.
 func (s *Runtime) Find(p api.Params) (found ParameterJSON, ok bool) {
 	s.Defs.View(func(t *topology.Topology) {
 		list := ParametersOf(t, p["vhost"])
@@ -105,6 +106,7 @@ func (s *Runtime) Find(p api.Params) (found ParameterJSON, ok bool) {
 	return found, ok
 }
 
+// Get serves the parameter in the path.
 func (s *Runtime) Get(w http.ResponseWriter, _ *http.Request, p api.Params) error {
 	found, ok := s.Find(p)
 	return api.ReplyFound(w, found, ok)
@@ -135,13 +137,13 @@ func (s *Runtime) putParameter(w http.ResponseWriter, r *http.Request, p api.Par
 	return api.Done(w, !known)
 }
 
-// administrators are the components, and administrative the parameters of the cluster, that bind policymakers, or are not theirs.
+// Only administrators may change these components, which restrict policymakers, and these global parameters.
 var (
 	adminComponents = []string{spec.OperatorPolicyComponent, spec.VHostLimitsComponent}
 	adminGlobals    = []string{clusterName, clusterTags, clusterID, "imported_definition_hash_value"}
 )
 
-// checkReserved tells whether the caller may change something of that name; if not, it answers the request.
+// checkReserved requires an administrator if name is reserved.
 func checkReserved(r *http.Request, name string, reserved []string) error {
 	c := api.CallerOf(r.Context())
 	if !slices.Contains(reserved, name) || c.IsAdministrator() {
@@ -150,6 +152,7 @@ func checkReserved(r *http.Request, name string, reserved []string) error {
 	return api.Refuse(c, "Not administrator user")
 }
 
+// Delete clears the parameter in the path.
 func (s *Runtime) Delete(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if err := checkReserved(r, p["component"], adminComponents); err != nil {
 		return err

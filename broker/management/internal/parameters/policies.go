@@ -44,6 +44,7 @@ func (s *Policies) Routes() []api.Route {
 	}
 }
 
+// PolicyJSON is a policy in listings and exports.
 type PolicyJSON struct {
 	VHost      string         `json:"vhost,omitempty"`
 	Name       string         `json:"name"`
@@ -53,6 +54,7 @@ type PolicyJSON struct {
 	Priority   int64          `json:"priority"`
 }
 
+// ShowPolicy converts a policy, and fills in the defaults.
 func ShowPolicy(vhost string, p *policy.Policy) PolicyJSON {
 	j := PolicyJSON{vhost, p.Name, p.Pattern, p.ApplyTo, p.Definition, p.Priority}
 	if j.ApplyTo == "" {

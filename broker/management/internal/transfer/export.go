@@ -39,8 +39,8 @@ func (s *Export) Routes() []api.Route {
 	}
 }
 
-// DefinitionsJSON is RabbitMQ's file of definitions, of a cluster or of one vhost:
-// what is a nil pointer here is not in the other.
+// DefinitionsJSON is RabbitMQ's definitions file for a cluster or for one virtual host. Each pointer field appears in
+// only one of the two formats.
 type DefinitionsJSON struct {
 	RabbitVersion   string `json:"rabbit_version"`
 	RabbitMQVersion string `json:"rabbitmq_version"`
@@ -73,11 +73,11 @@ type vhostDefinition struct {
 	vhostAbout
 }
 
-// vhostAbout is what a file says of a vhost itself.
+// vhostAbout holds the metadata and limits of a virtual host.
 type vhostAbout struct {
 	Description string         `json:"description"`
 	Metadata    map[string]any `json:"metadata"`
-	// Limits stand among the parameters, too.
+	// Limits are also exported as a parameter.
 	Limits map[string]int64 `json:"limits"`
 }
 
@@ -122,8 +122,7 @@ type bindingDefinition struct {
 	orderGroup string
 }
 
-// exportDefinitions answers with the definitions of the cluster, or of the vhost that
-// the path names.
+// exportDefinitions serves the definitions of the cluster or of the path's virtual host.
 func (s *Export) exportDefinitions(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	vhost, one := p["vhost"]
 	if one && !s.Defs.HasVHost(vhost) {
@@ -141,7 +140,7 @@ func (s *Export) exportDefinitions(w http.ResponseWriter, r *http.Request, p api
 		d = s.emptyDefinitions()
 		d.Format, d.VHost, d.Explanation = "single_virtual_host", vhost, fmt.Sprintf("Definitions of virtual host '%s'", vhost)
 		s.Defs.View(func(t *topology.Topology) {
-			if v := t.VHost(vhost); v != nil { // it may have gone since
+			if v := t.VHost(vhost); v != nil { // it may have been deleted since the check
 				d.vhostAbout = new(defineVHost(t, v).vhostAbout)
 				d.add(t, vhost, "")
 			}
@@ -158,7 +157,8 @@ func (s *Export) exportDefinitions(w http.ResponseWriter, r *http.Request, p api
 func (s *Export) emptyDefinitions() DefinitionsJSON {
 	return DefinitionsJSON{
 		RabbitVersion: s.RabbitMQVersion, RabbitMQVersion: s.RabbitMQVersion, ProductName: "Warren", ProductVersion: s.Version,
-		Parameters: []parameterDefinition{}, Policies: []parameters.PolicyJSON{}, Queues: []queueDefinition{}, Exchanges: []exchangeDefinition{}, Bindings: []bindingDefinition{},
+		Parameters: []parameterDefinition{}, Policies: []parameters.PolicyJSON{},
+		Queues: []queueDefinition{}, Exchanges: []exchangeDefinition{}, Bindings: []bindingDefinition{},
 	}
 }
 
@@ -211,8 +211,8 @@ func defineVHost(t *topology.Topology, v *topology.VHost) vhostDefinition {
 	return d
 }
 
-// add puts in what is in a vhost; exportedName is its name in a cluster export, and "" in an export of
-// the vhost alone. What belongs to the broker or to a connection is left out.
+// add exports a virtual host's objects, except built-in and exclusive ones. exportedName is its name in a cluster
+// export, and "" in an export of the virtual host alone.
 func (d *DefinitionsJSON) add(t *topology.Topology, vhost, exportedName string) {
 	for _, x := range parameters.ParametersOf(t, vhost) {
 		link, _ := t.Link(vhost, x.Component, x.Name)
@@ -238,7 +238,7 @@ func (d *DefinitionsJSON) add(t *topology.Topology, vhost, exportedName string) 
 	}
 	for _, b := range t.Bindings(vhost) {
 		list := &d.Bindings
-		if !b.ToExchange && t.Queue(vhost, b.Destination).Exclusive { // it has its two ends
+		if !b.ToExchange && t.Queue(vhost, b.Destination).Exclusive { // the destination of a binding always exists
 			list = &d.exclusiveBindings
 		}
 		j := bindings.Show(b)

@@ -48,7 +48,7 @@ func (s *Import) Routes() []api.Route {
 }
 
 const (
-	// importTime bounds an import, with its upload.
+	// importTime limits an import, including the upload.
 	importTime = 10 * time.Minute
 	// maxLocalImportBytes limits a definitions file that arrives on the control socket.
 	maxLocalImportBytes = 256 << 20
@@ -56,7 +56,7 @@ const (
 	MaxWarningBytes = 2 << 10
 )
 
-// importDefinitions takes definitions as a body of JSON, or as the part "file" of a form.
+// importDefinitions imports a JSON body, or the part "file" of a multipart form.
 func (s *Import) importDefinitions(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if vhost, one := p["vhost"]; one && !s.Defs.HasVHost(vhost) {
 		return api.NotFound("vhost_not_found")
@@ -74,7 +74,7 @@ func (s *Import) importDefinitions(w http.ResponseWriter, r *http.Request, p api
 	if err := errors.Join(connection.SetReadDeadline(until), connection.SetWriteDeadline(until)); err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return err
 	}
-	// It goes on if the client gives up: half an import is no better than a whole one.
+	// Continue if the client disconnects, so that the import is not left half done.
 	ctx, cancel := context.WithDeadline(context.WithoutCancel(r.Context()), until)
 	defer cancel()
 	file, redirect, err := upload(r.Body, r.Header.Get("Content-Type"))
@@ -162,7 +162,7 @@ var (
 	errNoFile   = errors.New("the multipart form has no part named file")
 )
 
-// upload reads a file of definitions, and where a browser goes from there.
+// upload reads a definitions file, and the redirect target if a form has one.
 func upload(body io.Reader, contentType string) (file []byte, redirect string, err error) {
 	kind, options, err := mime.ParseMediaType(contentType)
 	if err != nil || kind != "multipart/form-data" {
@@ -188,7 +188,7 @@ func upload(body io.Reader, contentType string) (file []byte, redirect string, e
 		case "file":
 			file = content
 		case "redirect":
-			if to, err := url.Parse(string(content)); err == nil && to.Scheme == "" && to.Host == "" { // back to where the form is, and nowhere else
+			if to, err := url.Parse(string(content)); err == nil && to.Scheme == "" && to.Host == "" { // accept only relative URLs
 				redirect = to.String()
 			}
 		}

@@ -66,7 +66,7 @@ func (s *Restore) restoreStep(step func(*http.Request, restore.Request) (restore
 	}
 }
 
-// awaitDefinitions makes this node's definitions current. If it cannot, it responds to the request.
+// awaitDefinitions makes this node's definitions current.
 func (s *Restore) awaitDefinitions(r *http.Request) error {
 	if s.Restore == nil {
 		return api.ErrMissing

@@ -34,35 +34,32 @@ func (s *API) Routes() []api.Route {
 	}
 }
 
-// /api/warren/events is one stream for everything that a page shows: it looks at paths of this
-// API for the client, with the client's rights, and tells what has changed.
+// An event stream polls paths of this API with the client's permissions and sends the changes as server-sent events:
 //
 //	GET /api/warren/events?watch=/api/overview&watch=%2Fapi%2Fqueues%3Fpage%3D1%26name%3Dorders&interval=2
 //
-// is answered with server-sent events (text/event-stream). Each has the type "update", and as data
-// a JSON object: watch, the path as it was asked for; status, that of its answer; body, the answer's
-// JSON, null when it is empty. All paths are told at first, and later those whose answer is another.
-// An answer that grows, as that of a node's log, links to what will follow it: that is told next.
-// A comment comes after a quarter of a minute in which nothing was. The stream ends when its client
-// could not log in any more; it is one login, however long it lasts.
+// Each event has the type "update". Its data is a JSON object with the path (watch), the response's status, and its
+// body, which is null if empty. Every path is sent once, and again whenever its response changes. If a response has a
+// next link, as a node's log does, the stream follows it. After 15 seconds without events, it sends a comment. A stream
+// counts as one login, and ends when its credentials are no longer valid.
 
 const (
 	Path              = "/api/warren/events"
-	maxWatched        = 16      // paths of one stream
-	MaxStreams        = 100     // on one node
-	maxUpdateBytes    = 1 << 20 // bytes of an answer that is told; larger ones are a matter for pages
+	maxWatched        = 16      // paths per stream
+	MaxStreams        = 100     // streams per node
+	maxUpdateBytes    = 1 << 20 // larger responses must be paged
 	keepaliveInterval = 15 * time.Second
-	writeTimeout      = 10 * time.Second // for a client that does not read
+	writeTimeout      = 10 * time.Second // disconnects a client that stops reading
 )
 
-// watched is a path that a stream looks at.
+// watched is a path that a stream polls.
 type watched struct {
 	path     string
-	next     string // where the last answer goes on; "": it is whole
+	next     string // the next link of the last response, if any
 	lastSent []byte
 }
 
-// update is what an event says.
+// update is the data of an event.
 type update struct {
 	Watch  string          `json:"watch"`
 	Status int             `json:"status"`
@@ -85,9 +82,9 @@ func (s *API) events(w http.ResponseWriter, r *http.Request, _ api.Params) error
 		return nil
 	}
 	out := eventWriter{w: w, control: http.NewResponseController(w)}
-	looks := make([]watched, len(paths))
+	watches := make([]watched, len(paths))
 	for i, path := range paths {
-		looks[i].path = path
+		watches[i].path = path
 	}
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
@@ -96,8 +93,8 @@ func (s *API) events(w http.ResponseWriter, r *http.Request, _ api.Params) error
 		if c == nil {
 			return nil
 		}
-		for i := range looks {
-			if news := s.poll(r, c, &looks[i]); news != nil && !out.write("event: update\ndata: "+string(news)+"\n\n") {
+		for i := range watches {
+			if news := s.poll(r, c, &watches[i]); news != nil && !out.write("event: update\ndata: "+string(news)+"\n\n") {
 				return nil
 			}
 		}
@@ -112,7 +109,7 @@ func (s *API) events(w http.ResponseWriter, r *http.Request, _ api.Params) error
 	}
 }
 
-// parseQuery reads what a stream is to tell, or says what is wrong with it.
+// parseQuery returns the parameters of a stream, or why they are invalid.
 func parseQuery(q url.Values) (paths []string, interval time.Duration, reason string) {
 	paths = q["watch"]
 	if len(paths) == 0 || len(paths) > maxWatched {
@@ -134,14 +131,14 @@ func parseQuery(q url.Values) (paths []string, interval time.Duration, reason st
 	return paths, time.Duration(seconds) * time.Second, ""
 }
 
-// watcher is who reads a stream, with the tags of now; nil when it is let in no more.
+// watcher authenticates the stream's client again, to get its current tags. It returns nil if that fails.
 func (s *API) watcher(r *http.Request) *api.Caller {
 	c := *api.CallerOf(r.Context())
 	if !c.Operator {
 		ctx, cancel := context.WithTimeout(r.Context(), s.Timeout)
 		defer cancel()
 		now, err := s.Gate.Identify(r.WithContext(ctx))
-		if err != nil || !now.CanManage() { // it hears the reason when it comes back
+		if err != nil || !now.CanManage() { // the client learns the reason when it reconnects
 			return nil
 		}
 		c = *now
@@ -155,29 +152,29 @@ func (s *API) watcher(r *http.Request) *api.Caller {
 func (s *API) poll(r *http.Request, c *api.Caller, at *watched) []byte {
 	ctx, cancel := context.WithTimeout(api.WithCaller(r.Context(), c), s.Timeout)
 	defer cancel()
-	asked := r.Clone(ctx)
-	asked.Method, asked.RequestURI, asked.Body = http.MethodGet, cmp.Or(at.next, at.path), http.NoBody
-	asked.URL, _ = url.ParseRequestURI(asked.RequestURI) // eventsAsked has seen to it
-	answer := bufferedResponse{header: make(http.Header), status: http.StatusOK}
-	s.Gate.ServeHTTP(&answer, asked)
+	request := r.Clone(ctx)
+	request.Method, request.RequestURI, request.Body = http.MethodGet, cmp.Or(at.next, at.path), http.NoBody
+	request.URL, _ = url.ParseRequestURI(request.RequestURI) // validated by parseQuery
+	response := bufferedResponse{header: make(http.Header), status: http.StatusOK}
+	s.Gate.ServeHTTP(&response, request)
 	next := ""
-	if link, more := strings.CutSuffix(answer.header.Get("Link"), api.NextLinkSuffix); more {
-		next = asked.URL.EscapedPath() + strings.TrimPrefix(link, "<")
+	if link, more := strings.CutSuffix(response.header.Get("Link"), api.NextLinkSuffix); more {
+		next = request.URL.EscapedPath() + strings.TrimPrefix(link, "<")
 	}
 	if next != "" && next == at.next {
 		return nil
 	}
 	at.next = next
-	u := update{Watch: at.path, Status: answer.status, Body: answer.body.Bytes()}
+	u := update{Watch: at.path, Status: response.status, Body: response.body.Bytes()}
 	switch {
-	case answer.body.Len() > maxUpdateBytes:
+	case response.body.Len() > maxUpdateBytes:
 		u.Status = http.StatusRequestEntityTooLarge
 		u.Body = []byte(fmt.Sprintf(`{"error":"too_large","reason":"the response exceeds %d bytes; reduce it with the page or columns parameter"}`, maxUpdateBytes))
 	case !json.Valid(u.Body):
 		u.Body = []byte("null")
 	}
 	data, err := json.Marshal(u)
-	if err != nil { // its body is valid, and a path is text
+	if err != nil { // unreachable: the body is valid JSON
 		s.Logger.Error("cannot encode event stream update", "watch", at.path, "error", err)
 	}
 	if bytes.Equal(data, at.lastSent) {
@@ -202,13 +199,13 @@ func (k *bufferedResponse) Write(b []byte) (int, error) { return k.body.Write(b)
 type eventWriter struct {
 	w       http.ResponseWriter
 	control *http.ResponseController
-	at      time.Time // when it did last
+	at      time.Time // time of the last write
 }
 
-// write is false when the client is gone, or does not read.
+// write returns false if the client has gone or stopped reading.
 func (e *eventWriter) write(event string) bool {
 	e.at = time.Now()
-	_ = e.control.SetWriteDeadline(e.at.Add(writeTimeout)) // what knows no deadlines is a test's
+	_ = e.control.SetWriteDeadline(e.at.Add(writeTimeout)) // only test recorders lack deadlines
 	if _, err := e.w.Write([]byte(event)); err != nil {
 		return false
 	}

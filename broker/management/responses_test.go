@@ -23,20 +23,18 @@ import (
 
 var rewrite = flag.Bool("update", false, "write the answers of today into testdata")
 
-// recordedAnswers has an answer of every route that tells something: what clients may rely on is
-// the names and the types in it, not the values.
+// recordedAnswers holds a response of every GET route. Clients may rely on its names and types, but not its values.
 const recordedAnswers = "testdata/answers.json"
 
-// unrecorded are the routes whose answer goes on for ever, or has a test of its own.
+// unrecorded lists the routes that stream their response or have their own test.
 var unrecorded = []string{watch.Path, backupPath, transfer.RestoreMessagesPath, "/api/warren/openapi.json", "/api/config/effective"}
 
 // refusing are the routes that refuse their example.
 var refusing = []string{
 	"GET /api/connections/{name}/sessions",     // the example connection uses AMQP 0-9-1
-	"POST /api/queues/{vhost}/{queue}/actions", // on mirrors
+	"POST /api/queues/{vhost}/{queue}/actions", // actions apply only to mirrored queues
 }
 
-// recordedAnswer is what a route answers to GET.
 type recordedAnswer struct {
 	Path string          `json:"path"`
 	Code int             `json:"code"`
@@ -84,10 +82,10 @@ func populatedWorld(t *testing.T) *world {
 	return w
 }
 
-// variable is the part of a pattern that a path fills in.
+// variable matches a parameter in a path pattern.
 var variable = regexp.MustCompile(`{(\w+)}`)
 
-// example is a path of a route that leads to something that inhabited has.
+// examplePath returns a path of the endpoint that refers to an object in populatedWorld.
 func examplePath(r api.Endpoint) string {
 	values := map[string]string{
 		"vhost": "%2F", "user": "u", "queue": "q1", "exchange": "x", "source": "x", "destination": "q1", "props": "k", "node": "n1", "group": "1",
@@ -96,13 +94,13 @@ func examplePath(r api.Endpoint) string {
 	}
 	switch {
 	case r.Pattern == "/api/warren/audit":
-		return r.Pattern + "?text=exchange.created" // others have other details
+		return r.Pattern + "?text=exchange.created" // the details differ between event types
 	case strings.HasPrefix(r.Pattern, "/api/connections/"):
 		values["name"] = "c1"
 	case strings.HasPrefix(r.Pattern, "/api/channels/"):
 		values["name"] = "c1%20(1)"
 	case r.Method == http.MethodDelete && r.Pattern == "/api/warren/nodes/{node}":
-		return "/api/warren/nodes/n2?force=true" // which does not run
+		return "/api/warren/nodes/n2?force=true" // n2 is down
 	case strings.HasPrefix(r.Pattern, "/api/queues/quorum/"):
 		values["queue"] = "led"
 	case strings.HasSuffix(r.Pattern, "/{exchange}/publish"):
@@ -138,14 +136,14 @@ func TestAnswersKeepTheirShape(t *testing.T) {
 		a.Body = shortened(t, body)
 		now[r.Pattern] = a
 		if (a.Code != http.StatusOK && !slices.Contains(refusing, "GET "+r.Pattern)) || a.Body == nil {
-			t.Errorf("%s: %d %s: the route has no example that it answers", a.Path, a.Code, body)
+			t.Errorf("%s: %d %s: the example request failed", a.Path, a.Code, body)
 			continue
 		}
 		was, there := recorded[r.Pattern]
 		switch {
 		case *rewrite:
 		case !there:
-			t.Errorf("%s: %s has no answer of it: go test -update", r.Pattern, recordedAnswers)
+			t.Errorf("%s: %s has no recorded response: go test -update", r.Pattern, recordedAnswers)
 		case was.Code != a.Code || !reflect.DeepEqual(shapeOf(t, was.Body), shapeOf(t, a.Body)):
 			t.Errorf("%s: %d %s\nwas %d %s", a.Path, a.Code, body, was.Code, was.Body)
 		}
@@ -160,7 +158,7 @@ func TestAnswersKeepTheirShape(t *testing.T) {
 	}
 }
 
-// keep writes what was answered as it can be read and compared.
+// keep writes responses to a golden file as indented JSON.
 func keep(t *testing.T, file string, answers any) {
 	t.Helper()
 	var b bytes.Buffer
@@ -203,7 +201,7 @@ func firsts(v any) any {
 	return v
 }
 
-// shapeOf keeps of JSON the names and the types. Of a list it keeps what its first element is.
+// shapeOf reduces JSON to its field names and types. A list is represented by its first element.
 func shapeOf(t *testing.T, raw []byte) any {
 	v, err := spec.ParseJSON(raw)
 	if err != nil {
