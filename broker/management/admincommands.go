@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/nodequery"
@@ -84,4 +85,67 @@ func (s *nodeAPI) runAdminCommand(o Order, value string) (a adminCommandResult) 
 // status serves this node's view of itself, the meta group and all queue groups.
 func (s *nodeAPI) status(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
 	return api.Reply(w, s.local.Status())
+}
+
+// maintainNode drains or revives the node in the path, whichever node received the request.
+func (s *nodeAPI) maintainNode(drained bool) api.Handler {
+	what := "node.revive"
+	if drained {
+		what = "node.drain"
+	}
+	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
+		if err := s.checkNode(p); err != nil {
+			return err
+		}
+		s.audit.Record(r, what, "node", p["node"]) // first, because the operation is slow and may take effect despite an error
+		if err := s.nodes.Maintain(r.Context(), p["node"], drained); err != nil {
+			return api.Unavailable(err)
+		}
+		return api.Done(w, false)
+	}
+}
+
+// Errors of Nodes.ForgetNode. Each text states the remedy.
+var (
+	ErrRuns   = errors.New("stop it first")
+	ErrNeeded = errors.New("restart it, or force the removal and lose the data that only this node has")
+)
+
+// forgetNode removes a stopped node from the cluster. Its replicas are re-created on other nodes.
+func (s *nodeAPI) forgetNode(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if err := s.checkNode(p); err != nil {
+		return err
+	}
+	force := r.URL.Query().Get("force") == "true"
+	s.audit.Record(r, "node.forget", "node", p["node"], "force", force)
+	err := s.nodes.ForgetNode(r.Context(), p["node"], force)
+	switch {
+	case err == nil:
+		return api.Done(w, false)
+	case errors.Is(err, ErrRuns):
+		return api.NewError(http.StatusConflict, "conflict", err.Error())
+	case errors.Is(err, ErrNeeded):
+		return api.NewError(http.StatusPreconditionFailed, "precondition_failed", err.Error())
+	default:
+		return api.Unavailable(err)
+	}
+}
+
+// checkNode returns api.ErrMissing if the path names an unknown node.
+func (s *nodeAPI) checkNode(p api.Params) error {
+	node, named := p["node"]
+	if named && !slices.Contains(s.nodes.Names(), node) {
+		return api.ErrMissing
+	}
+	return nil
+}
+
+// resetStatistics clears the rates and samples of one node or of all nodes.
+func (s *nodeAPI) resetStatistics(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if err := s.checkNode(p); err != nil {
+		return err
+	}
+	s.peers.Query(r.Context(), nodequery.Request{Kind: nodequery.ResetStats, Name: p["node"]})
+	s.audit.Record(r, "statistics.reset", "node", p["node"])
+	return api.Done(w, false)
 }

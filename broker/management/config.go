@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/direct"
 	"github.com/warrenmq/warren/broker/leader"
@@ -173,3 +174,46 @@ type Config struct {
 
 // MatchMessages decodes the filter that is passed to Messages.Browse.
 func MatchMessages(filter string) (func(*queue.Message) bool, error) { return messages.Match(filter) }
+
+// CaptureFunc captures replicated queues with everything that was confirmed before the call. The Capture is usable
+// until ctx ends.
+type CaptureFunc func(ctx context.Context, queues []*topology.Queue) (Capture, error)
+
+// CutFunc is like CaptureFunc, but captures all queues at one instant, which lies within its last call of view.
+// expected are the queues as known before the call.
+type CutFunc func(ctx context.Context, expected []*topology.Queue, view ViewFunc) (Capture, error)
+
+// ViewFunc reads the current definitions, and returns the queues to capture. Clients wait while it runs.
+type ViewFunc func(ctx context.Context) ([]*topology.Queue, error)
+
+// Capture is a point-in-time copy of queues.
+type Capture interface {
+	// Size returns the number of messages and the approximate size of their bodies.
+	Size() (messages, bytes uint64)
+	// Read emits a section for each queue. A queue that was not captured is empty.
+	Read(queues []*topology.Queue, emit func(backup.Record) error) error
+	Close()
+}
+
+// Restrictions disables parts of the HTTP API for network clients. The control socket is exempt.
+type Restrictions struct {
+	OperatorPolicies bool // forbids reading or changing individual operator policies
+	Replicas         bool // forbids adding and removing replicas
+	Passwords        bool // accepts only tokens as credentials
+}
+
+// operatorPolicies returns the reason for refusing the operator policy routes, or "".
+func (x *Restrictions) operatorPolicies() string {
+	if !x.OperatorPolicies {
+		return ""
+	}
+	return "Broker settings disallow editing of operator policies."
+}
+
+// replicas returns the reason for refusing replica changes, or "".
+func (x *Restrictions) replicas() string {
+	if !x.Replicas {
+		return ""
+	}
+	return "Broker settings disallow quorum queue replica operations."
+}

@@ -3,6 +3,7 @@ package management
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"net"
 	"net/http"
@@ -266,4 +267,37 @@ func (s *clientAPI) closeWhere(ctx context.Context, which func(*Connection) bool
 
 func (s *clientAPI) closeOfUser(ctx context.Context, user, reason string) int {
 	return s.closeWhere(ctx, func(c *Connection) bool { return c.User == user }, reason)
+}
+
+// Owner is a connection that owns exclusive queues. ID matches topology.Queue.Owner.
+type Owner struct {
+	ID string `json:"id"`
+	ConnectionDetails
+}
+
+// DescribeOwner converts a connection to an Owner.
+func DescribeOwner(i *core.Info) Owner {
+	o := Owner{ID: i.ID, ConnectionDetails: ConnectionDetails{Name: i.Name}}
+	o.PeerHost, o.PeerPort = hostPort(i.Peer)
+	return o
+}
+
+// protocolName returns Erlang's name for a TLS version, such as tlsv1.3.
+func protocolName(version uint16) string {
+	return strings.Replace(tls.VersionName(version), "TLS ", "tlsv", 1)
+}
+
+// SuiteParts splits a cipher suite into the parts that Erlang reports and that operators filter by.
+func SuiteParts(id uint16) (exchange, cipher, hash string) {
+	name := strings.ToLower(strings.TrimPrefix(tls.CipherSuiteName(id), "TLS_"))
+	exchange, rest, old := strings.Cut(name, "_with_")
+	if !old { // TLS 1.3 suites do not specify the key exchange
+		exchange, rest = "any", name
+	}
+	end := max(0, strings.LastIndexByte(rest, '_'))
+	cipher, hash = rest[:end], strings.TrimPrefix(rest[end:], "_")
+	if strings.HasSuffix(cipher, "_gcm") || strings.HasSuffix(cipher, "_poly1305") {
+		hash = "aead" // the cipher authenticates the data itself
+	}
+	return exchange, cipher, hash
 }

@@ -2,6 +2,7 @@ package management
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -60,7 +61,7 @@ func TestStrictClientsFindTheirFields(t *testing.T) {
 		for field := range strings.FieldsSeq(c.fields) {
 			name, kind, _ := strings.Cut(field, ":")
 			value, there := object[name]
-			if got := typeName(value); !there || (kind != "*" && got != kinds[kind]) {
+			if got := fmt.Sprintf("%T", value); !there || (kind != "*" && got != kinds[kind]) {
 				t.Errorf("%s: %s is %s, want %s", c.path, name, got, kinds[kind])
 			}
 		}
@@ -72,22 +73,6 @@ func TestStrictClientsFindTheirFields(t *testing.T) {
 			}
 		}
 	}
-}
-
-func typeName(v any) string {
-	switch v.(type) {
-	case float64:
-		return "float64"
-	case string:
-		return "string"
-	case bool:
-		return "bool"
-	case []any:
-		return "[]interface {}"
-	case map[string]any:
-		return "map[string]interface {}"
-	}
-	return "null"
 }
 
 // A range has one sample per step, newest first.

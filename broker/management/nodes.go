@@ -4,14 +4,18 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/management/internal/api"
 	"github.com/warrenmq/warren/broker/management/internal/auditlog"
 	"github.com/warrenmq/warren/broker/management/nodequery"
 	"github.com/warrenmq/warren/broker/observe"
+	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/stats"
 )
 
@@ -261,6 +265,54 @@ func (s *nodeAPI) getNode(w http.ResponseWriter, r *http.Request, p api.Params) 
 		if n.Name == p["node"] {
 			return api.ReplyOne(w, r, n)
 		}
+	}
+	return api.ErrMissing
+}
+
+// Setting is a setting that this node was started with. Secret values are redacted.
+type Setting struct{ Key, Value string }
+
+// environment serves this node's settings as Erlang terms, as RabbitMQ does.
+func (s *nodeAPI) environment(w http.ResponseWriter, _ *http.Request, _ api.Params) error {
+	pairs := make([]string, len(s.settings))
+	for i, x := range s.settings {
+		pairs[i] = "{" + policy.Atom(x.Key) + "," + policy.BinaryTerm(x.Value) + "}"
+	}
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	fmt.Fprintf(w, "[{warren,[%s]}]\n", strings.Join(pairs, ",\n          "))
+	return nil
+}
+
+const (
+	logLines    = 50 // default number of lines, as in RabbitMQ's log_tail
+	logLinesMax = 10_000
+)
+
+// logJSON is the end of a node's log.
+type logJSON struct {
+	Lines []string `json:"lines"` // the oldest first
+	Next  uint64   `json:"next"`  // pass it as "after" to get the following lines
+}
+
+func (s *nodeAPI) localLog(after uint64, most int) logJSON {
+	j := logJSON{}
+	j.Lines, j.Next = s.local.Log(after, most)
+	fillList(&j.Lines)
+	return j
+}
+
+// nodeLog serves the tail of any node's log.
+func (s *nodeAPI) nodeLog(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	query := r.URL.Query()
+	after, badAfter := api.QueryNumber(query, "after", 0, 1<<63)
+	lines, badLimit := api.QueryNumber(query, "lines", logLines, logLinesMax)
+	if badAfter+badLimit != "" {
+		return api.BadRequest(cmp.Or(badAfter, badLimit))
+	}
+	for _, j := range nodequery.Collect[logJSON](r.Context(), s.peers, nodequery.Request{Kind: nodequery.Log, Name: p["node"], After: after, Lines: int(lines)}) {
+		query.Set("after", strconv.FormatUint(j.Next, 10))
+		w.Header().Set("Link", "<?"+query.Encode()+api.NextLinkSuffix)
+		return api.Reply(w, j)
 	}
 	return api.ErrMissing
 }

@@ -29,16 +29,16 @@ func (s *Limits) Routes() []api.Route {
 		},
 		{
 			Match: "PUT /api/vhost-limits/{vhost}/{name}", Tag: api.Administrator, VHost: api.VHostAccess,
-			Handler: s.putVHostLimit, Body: "value:integer!",
+			Handler: s.changeVHostLimit, Body: "value:integer!",
 		},
-		{Match: "DELETE /api/vhost-limits/{vhost}/{name}", Tag: api.Administrator, VHost: api.VHostAccess, Handler: s.deleteVHostLimit},
+		{Match: "DELETE /api/vhost-limits/{vhost}/{name}", Tag: api.Administrator, VHost: api.VHostAccess, Handler: s.changeVHostLimit},
 		{Match: "GET /api/user-limits", Tag: api.Administrator, Handler: api.ListOf(s.userLimits), Query: api.Listing, Response: []userLimitsJSON{}},
 		{
 			Match: "GET /api/user-limits/{user}", Tag: api.Owner, MustExist: true,
 			Handler: api.ListOf(s.userLimits), Query: api.Listing, Response: []userLimitsJSON{},
 		},
-		{Match: "PUT /api/user-limits/{user}/{name}", Tag: api.Administrator, Handler: s.putUserLimit, Body: "value:integer!"},
-		{Match: "DELETE /api/user-limits/{user}/{name}", Tag: api.Administrator, Handler: s.deleteUserLimit},
+		{Match: "PUT /api/user-limits/{user}/{name}", Tag: api.Administrator, Handler: s.changeUserLimit, Body: "value:integer!"},
+		{Match: "DELETE /api/user-limits/{user}/{name}", Tag: api.Administrator, Handler: s.changeUserLimit},
 	}
 }
 
@@ -93,16 +93,20 @@ func (s *Limits) quotaUsage(t quota.Tenant) map[string]int64 {
 	return used
 }
 
-func readLimit(r *http.Request, name string, parse func(spec.Object) (map[string]int64, string)) (n int64, err error) {
+// readLimit returns the new value of a limit, or nil for a DELETE.
+func readLimit(r *http.Request, name string, parse func(spec.Object) (map[string]int64, string)) (*int64, error) {
+	if r.Method == http.MethodDelete {
+		return nil, nil
+	}
 	f, err := api.Body(r, "value")
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	limits, reason := parse(spec.Object{name: f["value"]})
 	if reason != "" {
-		return 0, api.BadRequest(reason)
+		return nil, api.BadRequest(reason)
 	}
-	return limits[name], nil
+	return new(limits[name]), nil
 }
 
 // withLimit returns a copy of limits in which name is set to value, or removed if value is nil.
@@ -118,57 +122,35 @@ func withLimit(limits map[string]int64, name string, value *int64) map[string]in
 	return limits
 }
 
-func (s *Limits) changeVHostLimit(w http.ResponseWriter, r *http.Request, p api.Params, value *int64) error {
-	var limits map[string]int64
-	s.Defs.View(func(t *topology.Topology) { limits = t.Limits(p["vhost"]) })
-	limits = withLimit(limits, p["name"], value)
-	_, err := s.Defs.Apply(r.Context(), topology.SetVHostLimits{VHost: p["vhost"], Limits: limits})
-	return s.Audit.Finish(w, r, err, false, limitsEvent("vhost", value), "vhost", p["vhost"], "limits", limits)
-}
-
-func (s *Limits) putVHostLimit(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	if !s.Defs.HasVHost(p["vhost"]) {
+func (s *Limits) changeVHostLimit(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if !s.Defs.Exists(p, s.Access.User) {
 		return api.NotFound("vhost_not_found")
 	}
-	n, err := readLimit(r, p["name"], spec.VHostLimits)
+	value, err := readLimit(r, p["name"], spec.VHostLimits)
 	if err != nil {
 		return err
 	}
-	return s.changeVHostLimit(w, r, p, &n)
+	var limits map[string]int64
+	s.Defs.View(func(t *topology.Topology) { limits = t.Limits(p["vhost"]) })
+	limits = withLimit(limits, p["name"], value)
+	_, err = s.Defs.Apply(r.Context(), topology.SetVHostLimits{VHost: p["vhost"], Limits: limits})
+	return s.Audit.Finish(w, r, err, false, limitsEvent("vhost", value), "vhost", p["vhost"], "limits", limits)
 }
 
-func (s *Limits) deleteVHostLimit(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	if !s.Defs.HasVHost(p["vhost"]) {
-		return api.NotFound("vhost_not_found")
+func (s *Limits) changeUserLimit(w http.ResponseWriter, r *http.Request, p api.Params) error {
+	if !s.Defs.Exists(p, s.Access.User) {
+		return api.NotFound("user_not_found")
 	}
-	return s.changeVHostLimit(w, r, p, nil)
-}
-
-func (s *Limits) changeUserLimit(w http.ResponseWriter, r *http.Request, p api.Params, value *int64) error {
+	value, err := readLimit(r, p["name"], spec.UserLimits)
+	if err != nil {
+		return err
+	}
 	limits := withLimit(s.Access.UserLimits(p["user"]), p["name"], value)
 	if value == nil && p["name"] == "all" {
 		limits = map[string]int64{}
 	}
-	err := s.Access.SetUserLimits(r.Context(), p["user"], limits)
+	err = s.Access.SetUserLimits(r.Context(), p["user"], limits)
 	return s.Audit.Finish(w, r, err, false, limitsEvent("user", value), "user", p["user"], "limits", limits)
-}
-
-func (s *Limits) putUserLimit(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	if !s.Defs.Exists(p, s.Access.User) {
-		return api.NotFound("user_not_found")
-	}
-	n, err := readLimit(r, p["name"], spec.UserLimits)
-	if err != nil {
-		return err
-	}
-	return s.changeUserLimit(w, r, p, &n)
-}
-
-func (s *Limits) deleteUserLimit(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	if !s.Defs.Exists(p, s.Access.User) {
-		return api.NotFound("user_not_found")
-	}
-	return s.changeUserLimit(w, r, p, nil)
 }
 
 // limitsEvent returns the audit event for a change of a limit. A nil value clears the limit.

@@ -3,8 +3,10 @@ package features
 
 import (
 	"net/http"
+	"slices"
 
 	"github.com/warrenmq/warren/broker/management/internal/api"
+	"github.com/warrenmq/warren/broker/policy"
 	"github.com/warrenmq/warren/broker/topology"
 )
 
@@ -108,12 +110,7 @@ var deprecated = [...]struct {
 }
 
 func mirrors(t *topology.Topology, vhost string) bool {
-	for _, p := range t.Policies(vhost, false) {
-		if p.Definition["ha-mode"] != nil {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(t.Policies(vhost, false), func(p *policy.Policy) bool { return p.Definition["ha-mode"] != nil })
 }
 
 func transient(t *topology.Topology, vhost string) bool {

@@ -66,10 +66,6 @@ func (s *API) federationLinks(ctx context.Context, p api.Params) []federationLin
 	return list
 }
 
-func (s *API) listFederationLinks(w http.ResponseWriter, r *http.Request, p api.Params) error {
-	return api.ReplyList(w, r, s.federationLinks(r.Context(), p))
-}
-
 func (s *API) listDownFederationLinks(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	return api.ReplyList(w, r, slices.DeleteFunc(s.federationLinks(r.Context(), p), func(l federationLinkJSON) bool {
 		return l.Status == string(worker.Running) || l.Status == string(worker.Starting)

@@ -3,6 +3,7 @@ package links
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -50,7 +51,7 @@ func (s *API) Routes() []api.Route {
 		},
 		{
 			Match: "GET /api/federation-links /api/federation-links/{vhost}", Tag: api.Monitoring, VHost: api.VHostOrEmpty,
-			Handler: s.listFederationLinks, Query: api.Listing, Response: []federationLinkJSON{},
+			Handler: api.ListOf(s.federationLinks), Query: api.Listing, Response: []federationLinkJSON{},
 		},
 		{
 			Match: "GET /api/federation-links/state/down /api/federation-links/{vhost}/state/down", Tag: api.Monitoring, VHost: api.VHostOrEmpty,
@@ -162,4 +163,55 @@ func (s *API) pauseLink(component string, paused bool, event string) api.Handler
 
 func (s *API) restartLink(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	return s.restartWorker(w, r, worker.Key{Kind: worker.Kind(p["kind"]), VHost: p["vhost"], Name: p["name"]})
+}
+
+// supervisor returns nil until the node runs shovels and federation links.
+func (s *API) supervisor() *worker.Supervisor {
+	if s.Workers == nil {
+		return nil
+	}
+	return s.Workers()
+}
+
+// LocalReports returns the state of the shovels and federation links on this node.
+func (s *API) LocalReports() []worker.Report {
+	if supervisor := s.supervisor(); supervisor != nil {
+		return supervisor.Reports()
+	}
+	return nil
+}
+
+// workerStatuses returns the cluster's workers of one kind, or of all kinds if kind is "", in the given virtual hosts.
+func (s *API) workerStatuses(ctx context.Context, kind worker.Kind, vhosts []string) []worker.Status {
+	supervisor := s.supervisor()
+	if supervisor == nil {
+		return nil
+	}
+	visible := make(map[string]bool, len(vhosts))
+	for _, name := range vhosts {
+		visible[name] = true
+	}
+	return supervisor.Statuses(
+		func(key worker.Key) bool { return visible[key.VHost] && (kind == "" || key.Kind == kind) },
+		func() []worker.Report {
+			return nodequery.Collect[worker.Report](ctx, s.Peers, nodequery.Request{Kind: nodequery.Workers})
+		})
+}
+
+// restartWorker restarts a worker on whichever node runs it, and responds to the request.
+func (s *API) restartWorker(w http.ResponseWriter, r *http.Request, key worker.Key) error {
+	supervisor := s.supervisor()
+	if supervisor == nil {
+		return api.Unavailable(errors.New("this node is still starting"))
+	}
+	switch err := supervisor.Restart(r.Context(), key); {
+	case errors.Is(err, worker.ErrNotFound):
+		return api.ErrMissing
+	case errors.Is(err, worker.ErrNotRunnable):
+		return api.BadRequest(err.Error())
+	case err != nil:
+		return api.Unavailable(err)
+	default:
+		return s.Audit.Finish(w, r, nil, false, string(key.Kind)+".restarted", "vhost", key.VHost, "name", key.Name)
+	}
 }

@@ -237,10 +237,7 @@ func (s *Client) publishMessage(w http.ResponseWriter, r *http.Request, p api.Pa
 	if err != nil {
 		return err
 	}
-	m := direct.Message{Exchange: p["exchange"]}
-	if m.Exchange == "amq.default" {
-		m.Exchange = ""
-	}
+	m := direct.Message{Exchange: spec.ExchangeName(p["exchange"])}
 	var ok bool
 	m.RoutingKey, ok = f.OptionalString("routing_key")
 	if !ok || len(m.RoutingKey) > math.MaxUint8 {

@@ -1,6 +1,9 @@
 package management
 
 import (
+	"cmp"
+
+	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 )
@@ -52,4 +55,37 @@ func missingDeadLetterExchange(t *topology.Topology, q *topology.Queue) string {
 		return ""
 	}
 	return name
+}
+
+// deduplicationJSON is the effective deduplication of a queue or exchange.
+type deduplicationJSON struct {
+	State  string `json:"state"`         // "on", or "needs_opt_in" if the argument is from before level 3
+	TTL    uint32 `json:"ttl,omitempty"` // ms
+	Size   uint32 `json:"size,omitempty"`
+	Header string `json:"header,omitempty"`
+}
+
+// showDeduplication returns nil if deduplication is off.
+func showDeduplication(d queue.Deduplication, awaitsOptIn bool) *deduplicationJSON {
+	switch {
+	case d.Enabled():
+		return &deduplicationJSON{"on", d.TTL, d.Size, cmp.Or(d.Header, queue.DeduplicationHeader)}
+	case awaitsOptIn:
+		return &deduplicationJSON{State: "needs_opt_in"}
+	}
+	return nil
+}
+
+// messageGroupsJSON holds the fields that only a queue with message groups has.
+type messageGroupsJSON struct {
+	GroupKey   string `json:"group_key"`
+	KeysOwned  uint64 `json:"group_keys_owned"`
+	KeyWaiting uint64 `json:"messages_waiting_for_key"`
+}
+
+func showMessageGroups(s leader.GroupStats) *messageGroupsJSON {
+	if s.GroupKey == "" {
+		return nil
+	}
+	return &messageGroupsJSON{GroupKey: string(s.GroupKey), KeysOwned: s.KeysOwned, KeyWaiting: s.KeyWaiting}
 }
