@@ -60,7 +60,7 @@ func TestOnlyAFailedLoginHasAPenalty(t *testing.T) {
 }
 
 // An unknown query from a node of another version changes nothing.
-func TestOnlyTheWishForItLetsCountingBeginAnew(t *testing.T) {
+func TestOnlyAResetQueryClearsLoginAttempts(t *testing.T) {
 	w := newWorld(t)
 	w.server.cfg.Attempts.Count("http", nil, "anna", true)
 	if list := w.server.attempts.Local("something else"); list != nil {

@@ -66,7 +66,7 @@ func TestMessagesAreBrowsed(t *testing.T) {
 	})
 }
 
-func TestWhatIsDelayedIsCounted(t *testing.T) {
+func TestDelayedMessagesAreCounted(t *testing.T) {
 	w := newWorld(t)
 	declare := func(c topology.Command) {
 		if _, err := w.top.Apply(c); err != nil {
@@ -91,7 +91,7 @@ func TestWhatIsDelayedIsCounted(t *testing.T) {
 	}
 }
 
-func TestSingleMessagesAreOperated(t *testing.T) {
+func TestDeleteMoveAndRequeueMessages(t *testing.T) {
 	w := newWorld(t)
 	w.keep(2000)
 	const path = "POST /api/warren/queues/%2F/q/messages/"
@@ -158,7 +158,7 @@ func TestMessagesAreMovedWhereTheCallerMayPublish(t *testing.T) {
 	}
 }
 
-func TestWhoMayNotReadAQueueDoesNotSeeItsMessages(t *testing.T) {
+func TestBrowsingRequiresReadPermission(t *testing.T) {
 	w := newWorld(t)
 	w.keep(1)
 	w.addUser("m", "management", "/")
@@ -170,7 +170,7 @@ func TestWhoMayNotReadAQueueDoesNotSeeItsMessages(t *testing.T) {
 	}
 }
 
-func TestWhoMayOnlyReadPutsNoMessagesIntoQueues(t *testing.T) {
+func TestMovingMessagesRequiresWritePermission(t *testing.T) {
 	w := newWorld(t)
 	w.keep(3)
 	w.addUser("m", "management", "/")

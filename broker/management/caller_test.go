@@ -42,7 +42,7 @@ func (w *world) addUser(name, tag string, vhosts ...string) {
 	}
 }
 
-func TestWhoDoesNotSayWhoItIsIsRefused(t *testing.T) {
+func TestUnauthenticatedRequestsAreRefused(t *testing.T) {
 	w := newWorld(t)
 	w.health.MetadataReady = true
 	w.addUser("none", "", "/")
@@ -68,7 +68,7 @@ func TestWhoDoesNotSayWhoItIsIsRefused(t *testing.T) {
 }
 
 // A starting node may not have loaded the user yet.
-func TestNobodyIsRefusedBeforeTheUsersAreKnown(t *testing.T) {
+func TestLoginIsUnavailableUntilUsersAreLoaded(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("m", "management")
 	for user, want := range map[string]int{"": 401, "guest": 503, "m": 200} {
@@ -83,7 +83,7 @@ func TestNobodyIsRefusedBeforeTheUsersAreKnown(t *testing.T) {
 }
 
 // As in RabbitMQ, a remote guest learns of the loopback restriction only with the correct password.
-func TestAGuestFromElsewhereIsToldWhyItIsRefused(t *testing.T) {
+func TestRemoteGuestGetsTheLoopbackError(t *testing.T) {
 	w := newWorld(t)
 	w.health.MetadataReady = true
 	w.addUser("guest", "administrator")
@@ -112,7 +112,7 @@ func TestAGuestFromElsewhereIsToldWhyItIsRefused(t *testing.T) {
 	}
 }
 
-func TestNobodyGetsBeyondItsRights(t *testing.T) {
+func TestRoutesEnforceTagsAndVHostAccess(t *testing.T) {
 	w := newWorld(t)
 	w.do("PUT /api/vhosts/v")
 	w.do(`PUT /api/vhost-limits/v/max-queues {"value":5}`)

@@ -157,7 +157,7 @@ func lines(changes []change) string {
 	return b.String()
 }
 
-func TestChangesAreAnsweredAsEver(t *testing.T) {
+func TestMutatingRoutesMatchGoldenResponses(t *testing.T) {
 	recorded := make(map[string][]change)
 	if err := json.Unmarshal(read(t, strings.TrimPrefix(recordedChanges, "testdata/")), &recorded); err != nil && !*rewrite {
 		t.Fatal(err)

@@ -59,7 +59,7 @@ func TestABrowserIsListedWithItsFilterAndIsNeverTheSingleActiveConsumer(t *testi
 	w.steps([]step{{"GET /api/consumers?columns=activity_status,browse,filter", 200, `[{"activity_status":"up","browse":true,"filter":"a = 1"}]`}})
 }
 
-func TestCipherSuitesInErlangsWords(t *testing.T) {
+func TestCipherSuitesUseErlangNames(t *testing.T) {
 	for id, want := range map[uint16]string{
 		tls.TLS_AES_128_GCM_SHA256:                        "any aes_128_gcm aead",
 		tls.TLS_CHACHA20_POLY1305_SHA256:                  "any chacha20_poly1305 aead",

@@ -76,7 +76,7 @@ func TestStrictClientsFindTheirFields(t *testing.T) {
 }
 
 // A range has one sample per step, newest first.
-func TestSamplesAreGivenWhereTheyAreAskedFor(t *testing.T) {
+func TestSamplesAreReturnedOnlyOnRequest(t *testing.T) {
 	w := newWorld(t)
 	_, body := w.do("GET /api/overview?lengths_age=20&lengths_incr=10")
 	var o struct {
@@ -102,7 +102,7 @@ func TestSamplesAreGivenWhereTheyAreAskedFor(t *testing.T) {
 }
 
 // Queues are sorted before paging. Queues without statistics keep their order.
-func TestAPageOfQueuesByAFigure(t *testing.T) {
+func TestQueuePageSortedByStatistic(t *testing.T) {
 	w := newWorld(t)
 	declare(t, w, "e", "d", "c", "b", "a") // queues with even IDs have no statistics
 	w.steps([]step{

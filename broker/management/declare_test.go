@@ -69,7 +69,7 @@ func TestBindingsAreFoundByTheirProperties(t *testing.T) {
 	})
 }
 
-func TestWhatAUserMayNotDoOverAMQPItMayNotDoHere(t *testing.T) {
+func TestAMQPPermissionsApplyOverHTTP(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("m", "management")
 	w.addUser("adm", "administrator") // has no permissions in the vhost
@@ -119,7 +119,7 @@ func TestTopicPermissionsHoldForBindings(t *testing.T) {
 }
 
 // A new dead-letter routing key redirects messages, so it requires write permission on the dead-letter exchange.
-func TestE20ChangedDeadLettersNeedTheirExchange(t *testing.T) {
+func TestE20ChangingDeadLetterKeyRequiresWritePermission(t *testing.T) {
 	w := newWorld(t)
 	w.server.cfg.ReviseQueues = true
 	w.rewire()

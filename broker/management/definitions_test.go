@@ -80,7 +80,7 @@ func read(t *testing.T, name string) []byte {
 	return b
 }
 
-func TestRabbitMQsDefinitionsComeOutAsTheyWentIn(t *testing.T) {
+func TestRabbitMQ3DefinitionsRoundTrip(t *testing.T) {
 	w := newWorld(t)
 	file := read(t, "definitions-3.10.8.json")
 	for range 2 { // the second time changes nothing
@@ -107,7 +107,7 @@ func TestRabbitMQsDefinitionsComeOutAsTheyWentIn(t *testing.T) {
 }
 
 // The file is synthetic. It has every field that rabbit_definitions.erl writes in 4.3.
-func TestDefinitionsOfRabbitMQ4ComeOutAsTheyWentIn(t *testing.T) {
+func TestSyntheticRabbitMQ4DefinitionsRoundTrip(t *testing.T) {
 	w := newWorld(t)
 	file := read(t, "definitions-4.3.json")
 	for range 2 {
@@ -128,7 +128,7 @@ func TestDefinitionsOfRabbitMQ4ComeOutAsTheyWentIn(t *testing.T) {
 
 // Both files come from one RabbitMQ 4.2.5 node with objects of every kind. One is from the HTTP API. The other is from
 // rabbitmqctl, which writes maps as lists of pairs.
-func TestDefinitionsOfARealRabbitMQ4ComeOutAsTheyWentIn(t *testing.T) {
+func TestRealRabbitMQ4DefinitionsRoundTrip(t *testing.T) {
 	file, ctls := read(t, "definitions-4.2.5.json"), read(t, "definitions-rabbitmqctl-4.2.5.json")
 	w := newWorld(t)
 	for range 2 {
@@ -151,7 +151,7 @@ func TestDefinitionsOfARealRabbitMQ4ComeOutAsTheyWentIn(t *testing.T) {
 	sameDefinitions(t, file, []byte(body), without)
 }
 
-func TestTheDefinitionsOfAVHostGoIntoAnother(t *testing.T) {
+func TestVHostExportImportsIntoAnotherVHost(t *testing.T) {
 	w := newWorld(t)
 	file, later := read(t, "definitions-vhost-3.10.8.json"), read(t, "definitions-vhost-4.2.5.json")
 	w.steps([]step{
@@ -172,7 +172,7 @@ func TestTheDefinitionsOfAVHostGoIntoAnother(t *testing.T) {
 }
 
 // If a file exceeds the queue limit, none of its queues is imported. The limit may come from the file itself.
-func TestAFileKeepsToTheLimitOfQueues(t *testing.T) {
+func TestImportRespectsTheQueueLimit(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
 		{"PUT /api/vhost-limits/%2F/max-queues " + `{"value":2}`, 204, ""},
@@ -184,7 +184,7 @@ func TestAFileKeepsToTheLimitOfQueues(t *testing.T) {
 	})
 }
 
-func TestFilesOfOldHashPasswordsWithMD5(t *testing.T) {
+func TestOldDefinitionsDefaultToMD5Hashes(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
 		{`POST /api/definitions {"rabbit_version":"3.5.7","users":[{"name":"old","password_hash":"AAAA","tags":""}]}`, 204, ""},
@@ -195,7 +195,7 @@ func TestFilesOfOldHashPasswordsWithMD5(t *testing.T) {
 	}
 }
 
-func TestDefinitionsThatCannotBeAreRefused(t *testing.T) {
+func TestInvalidDefinitionsAreRefused(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
 		{"POST /api/definitions {", 400, "failed_to_parse_json"},
@@ -215,7 +215,7 @@ func TestDefinitionsThatCannotBeAreRefused(t *testing.T) {
 
 // Queues and exchanges are durable by default, as in RabbitMQ. Objects with reserved names and their bindings are
 // skipped.
-func TestFilesThatLeaveThingsOutAreImported(t *testing.T) {
+func TestImportDefaultsOmittedFields(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
 		{`POST /api/definitions {"queues":[{"vhost":"/","name":"q"},{"vhost":"/","name":"brief","durable":false},{"vhost":"/","name":"amq.gen-1"}],"bindings":[
@@ -233,7 +233,7 @@ func TestFilesThatLeaveThingsOutAreImported(t *testing.T) {
 	}
 }
 
-func TestPermissionsThatAreNoExpressionsAreNotImported(t *testing.T) {
+func TestInvalidPermissionPatternsAreNotImported(t *testing.T) {
 	w := newWorld(t)
 	file := func(permissions string) string {
 		return `POST /api/definitions {"users":[{"name":"u","password_hash":"","tags":""}],"vhosts":[{"name":"v"}],` + permissions + `}`
@@ -251,7 +251,7 @@ func TestPermissionsThatAreNoExpressionsAreNotImported(t *testing.T) {
 	})
 }
 
-func TestDefinitionsComeAsAFormToo(t *testing.T) {
+func TestImportAcceptsMultipartForms(t *testing.T) {
 	w := newWorld(t)
 	var form bytes.Buffer
 	parts := multipart.NewWriter(&form)
@@ -291,7 +291,7 @@ func TestManyQueuesAreImportedAtOnce(t *testing.T) {
 }
 
 // RabbitMQ exports the bindings of its log exchange, but not the exchange itself.
-func TestABindingToTheLogBringsItsExchange(t *testing.T) {
+func TestImportedBindingCreatesTheLogExchange(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
 		{`POST /api/definitions {"queues":[{"vhost":"/","name":"lines","durable":true,"arguments":{}}],
@@ -302,7 +302,7 @@ func TestABindingToTheLogBringsItsExchange(t *testing.T) {
 }
 
 // A node that starts with a changed file adds the new entries, and does not restore old passwords.
-func TestAFileAtTheStartOnlyAdds(t *testing.T) {
+func TestStartupImportKeepsExistingObjects(t *testing.T) {
 	w := newWorld(t)
 	file := func(length int, more string) []byte {
 		return fmt.Appendf(nil, `{"users":[{"name":"u","password":"old","tags":"administrator","limits":{"max-channels":1}}%s],"vhosts":[{"name":"v","description":"old"}],
@@ -353,7 +353,7 @@ func TestAFileAtTheStartOnlyAdds(t *testing.T) {
 }
 
 // Changes to permissions are too important to be audited only as counts.
-func TestAnImportTellsWhatItChanged(t *testing.T) {
+func TestImportAuditsEachChange(t *testing.T) {
 	w := newWorld(t)
 	const file = `POST /api/definitions {"users":[{"name":"u","password":"secret","tags":"administrator","limits":{"max-channels":1}}],"vhosts":[{"name":"v"}],
 		"permissions":[{"user":"u","vhost":"v","configure":"","write":".*","read":""}],"topic_permissions":[{"user":"u","vhost":"v","exchange":"x","write":"","read":""}],
@@ -382,7 +382,7 @@ func TestAnImportTellsWhatItChanged(t *testing.T) {
 
 }
 
-func TestAllThatAnImportChangesIsFound(t *testing.T) {
+func TestLargeImportIsSearchableInTheAuditLog(t *testing.T) {
 	w := newWorld(t)
 	const n = 20_000
 	list := func(format string) string {
@@ -425,7 +425,7 @@ func TestAllThatAnImportChangesIsFound(t *testing.T) {
 	}
 }
 
-func TestWhatIsDefinedAndNotReadyIsAudited(t *testing.T) {
+func TestStoredChangeIsAuditedDespiteAnError(t *testing.T) {
 	w := newWorld(t)
 	w.unready = leader.ErrUnavailable
 	w.steps([]step{

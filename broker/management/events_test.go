@@ -17,7 +17,7 @@ import (
 )
 
 // A stream sends the response of each watched path with the caller's permissions, and then only changed responses.
-func TestEventsTellWhatChanged(t *testing.T) {
+func TestEventStreamSendsChangedResponses(t *testing.T) {
 	w := newWorld(t)
 	server := httptest.NewServer(w.server.Operator())
 	defer server.Close()
@@ -128,7 +128,7 @@ func TestEventsFollowALog(t *testing.T) {
 	})
 }
 
-func TestEventsAreRefused(t *testing.T) {
+func TestInvalidEventStreamRequestsAreRefused(t *testing.T) {
 	newWorld(t).steps([]step{
 		{"GET /api/warren/events", 400, `{"error":"bad_request","reason":"pass 1 to 16 watch parameters`},
 		{"GET /api/warren/events?watch=/metrics", 400, `must start with /api/ and must not be the event stream itself`},

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestTheNetworkSeesTheAPIBehindItsFront(t *testing.T) {
+func TestHandlerAppliesPrefixAndHeaders(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("m", "management", "/")
 	page := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprintf(w, "page %s", r.URL.Path) })
@@ -49,7 +49,7 @@ func TestTheNetworkSeesTheAPIBehindItsFront(t *testing.T) {
 	}
 }
 
-func TestAPageOfElsewhereChangesNothing(t *testing.T) {
+func TestCrossOriginChangesAreRefused(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("adm", "administrator")
 	h := w.server.Handler(Front{Origins: []string{"https://x"}})
@@ -69,7 +69,7 @@ func TestAPageOfElsewhereChangesNothing(t *testing.T) {
 }
 
 // A browser submits a form with cached credentials and without a preflight.
-func TestAFormOfElsewhereIsRefusedWhateverTheOrigins(t *testing.T) {
+func TestCrossOriginFormIsRefusedDespiteWildcardOrigin(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("adm", "administrator")
 	h := w.server.Handler(Front{Origins: []string{"*"}})
@@ -90,7 +90,7 @@ func TestAFormOfElsewhereIsRefusedWhateverTheOrigins(t *testing.T) {
 	}
 }
 
-func TestABrowserMayAskFirst(t *testing.T) {
+func TestCORSPreflight(t *testing.T) {
 	w := newWorld(t)
 	r := httptest.NewRequest(http.MethodOptions, "/api/vhosts/%2F", nil)
 	r.Header.Set("Origin", "https://x")

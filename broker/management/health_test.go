@@ -19,7 +19,7 @@ import (
 const ok = `{"status":"ok"}`
 
 // The bodies equal those of RabbitMQ 4.2, except for the key order.
-func TestChecksForEverybody(t *testing.T) {
+func TestUnauthenticatedHealthChecks(t *testing.T) {
 	w := newWorld(t)
 	amqp := []Listener{{Node: "n1", Protocol: "amqp", Port: 5672}}
 	well := Health{InService: true, Connections: 1, MostConnections: 2, Listeners: amqp, Members: 3, Online: 3, Target: 3}
@@ -48,7 +48,7 @@ func TestChecksForEverybody(t *testing.T) {
 	}
 }
 
-func TestChecksOfListeners(t *testing.T) {
+func TestListenerHealthChecks(t *testing.T) {
 	w := newWorld(t)
 	w.health.Listeners = []Listener{{Protocol: "amqp", Port: 5672}, {Protocol: "amqp", Port: 5673}, {Protocol: "clustering", Port: 7947}}
 	w.steps([]step{
@@ -61,7 +61,7 @@ func TestChecksOfListeners(t *testing.T) {
 	})
 }
 
-func TestChecksOfAlarms(t *testing.T) {
+func TestAlarmHealthChecks(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
 		{"GET /api/health/checks/alarms", 200, ok},
@@ -79,7 +79,7 @@ func TestChecksOfAlarms(t *testing.T) {
 	})
 }
 
-func TestChecksOfReplicas(t *testing.T) {
+func TestQuorumHealthChecks(t *testing.T) {
 	w := newWorld(t)
 	for _, c := range []topology.Command{
 		topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "a.1", Durable: true, Group: 1}},
@@ -118,7 +118,7 @@ func TestChecksOfReplicas(t *testing.T) {
 	})
 }
 
-func TestChecksOfMetadata(t *testing.T) {
+func TestMetadataHealthChecks(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
 		{"GET /api/health/checks/metadata-store/initialized", 503, `{"reason":"Metadata store has not yet reported as initialized","status":"failed"}`},
@@ -135,7 +135,7 @@ func TestChecksOfMetadata(t *testing.T) {
 	})
 }
 
-func TestCertificatesThatEndSoon(t *testing.T) {
+func TestCertificateExpirationCheck(t *testing.T) {
 	w := newWorld(t)
 	now := time.Now()
 	current, next := certificate(t, now.Add(-time.Hour), now.Add(20*day)), certificate(t, now.Add(time.Hour), now.Add(2000*day))

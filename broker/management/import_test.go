@@ -167,7 +167,7 @@ func TestFormsOfOtherVersionsAreImported(t *testing.T) {
 	}
 }
 
-func TestOneOfTwoDefinitionsIsUsed(t *testing.T) {
+func TestImportUsesOneOfDuplicateEntries(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
 		{`POST /api/definitions {"queues":[{"vhost":"/","name":"a","durable":false},{"vhost":"/","name":"a"},

@@ -37,7 +37,7 @@ func TestShovelRoutes(t *testing.T) {
 	})
 }
 
-func TestAShovelNeedsItsSettersAccessToLocalVHosts(t *testing.T) {
+func TestSettingAShovelRequiresAccessToItsLocalVHosts(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{{"PUT /api/vhosts/own {}", 201, ""}})
 	w.addUser("p", "policymaker", "own")
@@ -79,7 +79,7 @@ func TestAShovelThatCannotRunYetIsWarnedOf(t *testing.T) {
 	}
 }
 
-func TestAnUpstreamNeedsItsSettersAccessToLocalVHosts(t *testing.T) {
+func TestSettingAnUpstreamRequiresAccessToItsLocalVHosts(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{{"PUT /api/vhosts/own {}", 201, ""}})
 	w.addUser("p", "policymaker", "own")

@@ -13,7 +13,7 @@ import (
 )
 
 // Every column of every list equals that field of the full objects, and can be used for sorting.
-func TestColumnsAreMembersOfTheWhole(t *testing.T) {
+func TestColumnsMatchTheFullObjects(t *testing.T) {
 	w := populatedWorld(t)
 	for _, r := range w.server.gate.Endpoints() {
 		if r.Method != http.MethodGet || !strings.HasPrefix(r.Query, api.Listing) {
@@ -69,7 +69,7 @@ func TestColumnsAreMembersOfTheWhole(t *testing.T) {
 	}
 }
 
-func TestBindingsAndPermissionsAreFoundByWhatTheyConnect(t *testing.T) {
+func TestNameFilterSearchesBindingsAndPermissions(t *testing.T) {
 	w := populatedWorld(t)
 	w.steps([]step{
 		{`POST /api/bindings/%2F/e/x/q/q1 {"routing_key":"order.17"}`, 201, ""},

@@ -58,7 +58,7 @@ func (w local) Obey(o Order, value string) error {
 	return nil
 }
 
-func TestOrders(t *testing.T) {
+func TestAdminCommandRoutes(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
 		{`PUT /api/warren/nodes/n1/log/level {"value":"debug"}`, 204, ""},

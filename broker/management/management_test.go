@@ -315,7 +315,7 @@ func TestVHosts(t *testing.T) {
 }
 
 // The body of a user may include limits. Its permissions apply only to a new user.
-func TestUsersComeWithWhatTheyMay(t *testing.T) {
+func TestPutUserAcceptsLimitsAndPermissions(t *testing.T) {
 	w := newWorld(t)
 	const all = `{"configure":".*","write":".*","read":".*"}`
 	w.steps([]step{
@@ -560,7 +560,7 @@ func TestConnectionsAreDescribedListedAndClosed(t *testing.T) {
 	}
 }
 
-func TestExclusiveQueuesSayWhoseTheyAre(t *testing.T) {
+func TestExclusiveQueuesShowTheirOwner(t *testing.T) {
 	w := newWorld(t)
 	if _, err := w.top.Apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "mine", Exclusive: true, Owner: "7", Home: "n1"}}); err != nil {
 		t.Fatal(err)

@@ -23,7 +23,7 @@ func withBroker(t *testing.T) (*world, *coretest.Broker) {
 	return w, b
 }
 
-func TestMessagesArePublishedAndTaken(t *testing.T) {
+func TestPublishAndGetOverHTTP(t *testing.T) {
 	w, _ := withBroker(t)
 	const publish, get = "POST /api/exchanges/%2F/amq.default/publish ", "POST /api/queues/%2F/q/get "
 	w.steps([]step{
@@ -41,7 +41,7 @@ func TestMessagesArePublishedAndTaken(t *testing.T) {
 	})
 }
 
-func TestMessagesThatCannotBeAreRefused(t *testing.T) {
+func TestInvalidPublishAndGetRequestsAreRefused(t *testing.T) {
 	w, _ := withBroker(t)
 	publish := func(body string) string { return "POST /api/exchanges/%2F/amq.direct/publish " + body }
 	get := func(body string) string { return "POST /api/queues/%2F/q/get " + body }

@@ -2,7 +2,7 @@ package management
 
 import "testing"
 
-func TestNamesOfOneMachine(t *testing.T) {
+func TestHostNamesMatchWithoutDomain(t *testing.T) {
 	for _, c := range []struct {
 		a, b string
 		same bool
@@ -21,7 +21,7 @@ func TestNamesOfOneMachine(t *testing.T) {
 	}
 }
 
-func TestNodesAnswerToTheirNamesWithAndWithoutWhatStandsBeforeTheHost(t *testing.T) {
+func TestNodeNamesMatchWithoutPrefix(t *testing.T) {
 	for _, c := range []struct {
 		node, name string
 		called     bool

@@ -182,7 +182,7 @@ func (d apiDocument) checkReferences(t *testing.T, v any) {
 	}
 }
 
-func TestAnswersFitTheirSchemas(t *testing.T) {
+func TestResponsesMatchTheirSchemas(t *testing.T) {
 	w := populatedWorld(t)
 	d := documented(t, w)
 	for _, r := range w.server.gate.Endpoints() {
@@ -214,7 +214,7 @@ func TestAnswersFitTheirSchemas(t *testing.T) {
 }
 
 // A route rejects invalid values of its documented parameters, and ignores the other parameters.
-func TestRoutesTakeTheParametersThatTheDocumentHas(t *testing.T) {
+func TestQueryParametersMatchOpenAPI(t *testing.T) {
 	w := populatedWorld(t)
 	d := documented(t, w)
 	for _, r := range w.server.gate.Endpoints() {
@@ -236,7 +236,7 @@ func TestRoutesTakeTheParametersThatTheDocumentHas(t *testing.T) {
 }
 
 // A route with a documented body rejects invalid JSON, missing required fields and fields of the wrong type.
-func TestRoutesTakeTheBodiesThatTheDocumentHas(t *testing.T) {
+func TestRequestBodiesMatchOpenAPI(t *testing.T) {
 	good := map[string]any{
 		"boolean": true, "integer": 1, "array": []any{}, "object": map[string]any{}, "string": "string",
 		"ackmode": "ack_requeue_true", "encoding": "auto", "strategy": "all", "definition": map[string]any{"max-length": 5}, "numbers": []any{1},

@@ -48,7 +48,7 @@ func TestTheClusterHasAName(t *testing.T) {
 	})
 }
 
-func TestCallersAreToldWhoTheyAre(t *testing.T) {
+func TestWhoamiAndLogin(t *testing.T) {
 	w := newWorld(t)
 	w.health.MetadataReady = true
 	w.addUser("m", "management other")
@@ -72,7 +72,7 @@ func TestCallersAreToldWhoTheyAre(t *testing.T) {
 	}
 }
 
-func TestUsersThatNobodyNeedsGoTogether(t *testing.T) {
+func TestUsersWithoutPermissionsAndBulkDelete(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("a", "", "/")
 	w.addUser("b", "")
@@ -106,7 +106,7 @@ func TestProtectedUsersAreNotChangedOverHTTP(t *testing.T) {
 }
 
 // A script sends null if its variable is not set.
-func TestAPasswordIsNotLostToNull(t *testing.T) {
+func TestNullDoesNotClearAPassword(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("u", "")
 	before := w.users["u"].PasswordHash
@@ -116,7 +116,7 @@ func TestAPasswordIsNotLostToNull(t *testing.T) {
 	}
 }
 
-func TestAllLimitsOfAUserGoAtOnce(t *testing.T) {
+func TestClearAllUserLimits(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("u", "")
 	w.steps([]step{
@@ -155,7 +155,7 @@ func TestDeprecatedFeaturesAreThoseInUse(t *testing.T) {
 	})
 }
 
-func TestExplainSaysWhoSetWhat(t *testing.T) {
+func TestExplainShowsTheSourceOfEachSetting(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
 		{`PUT /api/queues/%2F/q {"durable":true,"arguments":{"x-queue-type":"quorum","x-max-length":100,"x-single-active-consumer":true}}`, 201, ""},

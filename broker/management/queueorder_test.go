@@ -20,7 +20,7 @@ import (
 )
 
 // For any page size, the pages add up to the full list, sorted by the statistic and then by name, or in reverse.
-func TestPagesByAFigureMakeTheWholeList(t *testing.T) {
+func TestPagesSortedByStatisticCoverTheList(t *testing.T) {
 	w := newWorld(t)
 	if code, body := w.do("PUT /api/vhosts/v"); code != 201 {
 		t.Fatal(body)
@@ -110,7 +110,7 @@ func TestAPageCostsTheSameInALongList(t *testing.T) {
 }
 
 // For every sort column, the pages have the same order as the unpaged list with all fields.
-func TestPagesAreInEveryOrderThatTheWholeListHas(t *testing.T) {
+func TestPagesMatchTheListForEverySortColumn(t *testing.T) {
 	w := newWorld(t)
 	now := time.Now()
 	seed := now.UnixNano()
@@ -192,7 +192,7 @@ func TestLongListsAreSortedByFirstMessagesAndAverages(t *testing.T) {
 }
 
 // Head messages are read for one queue, for a page, or if the column is requested. A long list causes no reads.
-func TestFirstMessagesAreReadWhereSomebodyAsks(t *testing.T) {
+func TestHeadMessagesAreReadOnlyWhenNeeded(t *testing.T) {
 	w := newWorld(t)
 	const length = api.MaxPageSize + 1
 	for i := range length {
@@ -222,7 +222,7 @@ func TestFirstMessagesAreReadWhereSomebodyAsks(t *testing.T) {
 	}
 }
 
-func TestAPageOfQueuesByAText(t *testing.T) {
+func TestQueuePageSortedByString(t *testing.T) {
 	w := newWorld(t)
 	for i, kind := range []string{"quorum", "classic", "stream", "classic"} {
 		q := topology.Queue{VHost: "/", Name: fmt.Sprint("q", i), Durable: true, Group: uint64(i + 1), Arguments: topology.Arguments{"x-queue-type": kind}}

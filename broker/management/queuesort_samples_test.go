@@ -23,7 +23,7 @@ func (w *ledWorld) list(path string) (names []listed) {
 }
 
 // A node reads head messages for one second per query. Further queries read the rest, even if other queues are busy.
-func TestAnOrderHasTheFirstMessagesOfASlowDisk(t *testing.T) {
+func TestSortByHeadTimestampOnASlowDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newLedWorld(t)
 		var busy []*topology.Queue // these come first in the log, and their head messages keep changing
@@ -56,7 +56,7 @@ func TestAnOrderHasTheFirstMessagesOfASlowDisk(t *testing.T) {
 }
 
 // A request fails if sorting does not finish in time. The next request continues the work.
-func TestAnOrderThatIsNotReadyIsRefused(t *testing.T) {
+func TestTimedOutSortFailsAndResumes(t *testing.T) {
 	for _, page := range []string{"", "&page=1"} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newLedWorld(t)
@@ -95,7 +95,7 @@ func TestSortingReadsOnlyTheHeadsItNeeds(t *testing.T) {
 }
 
 // Each sample range has its own sort order.
-func TestAnOrderByAveragesIsThatOfItsSamples(t *testing.T) {
+func TestSortByAverageUsesTheRequestedRange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newLedWorld(t)
 		early, late := w.declare(topology.Queue{VHost: "/", Name: "early", Group: 1}), w.declare(topology.Queue{VHost: "/", Name: "late", Group: 2})
@@ -118,7 +118,7 @@ func TestAnOrderByAveragesIsThatOfItsSamples(t *testing.T) {
 }
 
 // Averages change as samples leave the time window, even without activity.
-func TestManyAveragesMoveOn(t *testing.T) {
+func TestSortByAverageFollowsTheTimeWindow(t *testing.T) {
 	for _, column := range []string{"avg", "avg_rate"} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newLedWorld(t)

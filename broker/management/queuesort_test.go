@@ -274,7 +274,7 @@ func TestSortByOwner(t *testing.T) {
 	}
 }
 
-func TestAnOrderIsNotThatOfOtherVirtualHosts(t *testing.T) {
+func TestSortCacheIsKeyedByVHosts(t *testing.T) {
 	w := newWorld(t)
 	w.do("PUT /api/vhosts/v")
 	declare(t, w, "q-secret")

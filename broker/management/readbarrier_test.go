@@ -11,7 +11,7 @@ import (
 )
 
 // A node that was frozen or partitioned may not know yet that a user has lost the administrator tag.
-func TestChangesAreJudgedByCurrentRights(t *testing.T) {
+func TestChangesAreAuthorizedAfterTheReadBarrier(t *testing.T) {
 	const makeAnother = `PUT /api/users/back {"password":"x","tags":"administrator"}`
 	for _, c := range []struct {
 		request        string
@@ -50,13 +50,13 @@ func TestChangesAreJudgedByCurrentRights(t *testing.T) {
 	}
 }
 
-func TestAnExportHasWhatWasDoneElsewhere(t *testing.T) {
+func TestExportIncludesChangesFromOtherNodes(t *testing.T) {
 	w := newWorld(t)
 	w.elsewhere = func() error { declare(t, w, "new"); return nil }
 	w.steps([]step{{"GET /api/definitions", 200, `"name":"new"`}})
 }
 
-func TestATagThatWasTakenElsewhereCountsNoMore(t *testing.T) {
+func TestTagRevokedOnAnotherNodeIsNotHonored(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("a", "administrator")
 	w.elsewhere = func() error { w.addUser("a", "monitoring"); return nil }

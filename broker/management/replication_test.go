@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-func TestGroupsAsTheyStand(t *testing.T) {
+func TestGroupStateFromNodeViews(t *testing.T) {
 	plan := GroupPlan{ID: 7, Replicas: []string{"n1", "n2", "n3"}, Preferred: "n1"}
 	leading := func(term uint64, followers ...Follower) GroupMember {
 		return GroupMember{Group: 7, Leading: true, Term: term, Last: 5000, Followers: followers}
@@ -40,7 +40,7 @@ func TestGroupsAsTheyStand(t *testing.T) {
 	}
 }
 
-func TestWhoIsNeeded(t *testing.T) {
+func TestQuorumCriticalAndLaggingNodes(t *testing.T) {
 	member := func(node string, m GroupMember) Sight {
 		m.Group = 7
 		return Sight{Node: node, Groups: []GroupMember{m}}
@@ -98,7 +98,7 @@ func TestANodeHasCaughtUp(t *testing.T) {
 	}
 }
 
-func TestGroupsAreListedAndLed(t *testing.T) {
+func TestListGroupsAndSetLeader(t *testing.T) {
 	w := newWorld(t)
 	w.groups = []GroupPlan{{ID: 3, Replicas: []string{"n1"}, Preferred: "n1"}, {ID: 4, Replicas: []string{"n1"}, Preferred: "n1", Chosen: true}}
 	w.sight = Sight{Node: "n1", Sees: []string{"n1"}, RoundTrips: map[string]float64{"n2": 0.5}, Groups: []GroupMember{{Group: 3, Leading: true, Term: 1}}}
@@ -117,7 +117,7 @@ func TestGroupsAreListedAndLed(t *testing.T) {
 	}
 }
 
-func TestWhatReplicasLackIsSaid(t *testing.T) {
+func TestReplicaLagIsReported(t *testing.T) {
 	g := groupOf(GroupPlan{ID: 7, Replicas: []string{"n1", "n2", "n3"}}, []Sight{
 		{Node: "n1", Groups: []GroupMember{{
 			Group: 7, Leading: true, LedSince: 1600, Lately: 1, Last: 50, Bytes: 9000, Followers: []Follower{{Node: "n2", Voter: true, Last: 20, Bytes: 4096, Since: 1700, Heard: 1699}},
@@ -132,14 +132,14 @@ func TestWhatReplicasLackIsSaid(t *testing.T) {
 	}
 }
 
-func TestLeadersAreSentHome(t *testing.T) {
+func TestRebalanceRouteTriggersLeaderTransfers(t *testing.T) {
 	w := newWorld(t)
 	if code, answer := w.do("POST /api/rebalance/queues"); code != 204 || w.rebalanced != 1 {
 		t.Errorf("%d %s, rebalanced %d times", code, answer, w.rebalanced)
 	}
 }
 
-func TestTheAuditIsKept(t *testing.T) {
+func TestRecentAuditEventsAreListed(t *testing.T) {
 	w := newWorld(t)
 	for _, request := range []string{`PUT /api/vhosts/one`, `PUT /api/vhosts/two`} {
 		if code, answer := w.do(request); code != 201 {

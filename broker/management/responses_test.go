@@ -119,7 +119,7 @@ func examplePath(r api.Endpoint) string {
 	return variable.ReplaceAllStringFunc(r.Pattern, func(name string) string { return values[strings.Trim(name, "{}")] })
 }
 
-func TestAnswersKeepTheirShape(t *testing.T) {
+func TestGetResponsesMatchGoldenShapes(t *testing.T) {
 	w := populatedWorld(t)
 	recorded := make(map[string]recordedAnswer)
 	if err := json.Unmarshal(read(t, strings.TrimPrefix(recordedAnswers, "testdata/")), &recorded); err != nil && !*rewrite {

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-func TestTheSettingsInForceAreToldAsErlangsTerms(t *testing.T) {
+func TestEffectiveConfigUsesErlangTerms(t *testing.T) {
 	w := newWorld(t)
 	w.server.cfg.Settings = []Setting{{"heartbeat", "60"}, {"listeners.tcp.default", ":5672"}, {"zone", ""}}
 	w.rewire()
@@ -18,7 +18,7 @@ func TestTheSettingsInForceAreToldAsErlangsTerms(t *testing.T) {
 	})
 }
 
-func TestWhatIsConfiguredCounts(t *testing.T) {
+func TestConfiguredTagsLimitsAndHashingApply(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("m", "administrator")
 	c := &w.server.cfg

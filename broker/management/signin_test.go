@@ -32,7 +32,7 @@ func provider(traded func(*http.Request)) *http.Client {
 }
 
 // A client that forges the page URL and the Host header must not obtain a code or benefit from the client secret.
-func TestACodeComesBackToThisPageAlone(t *testing.T) {
+func TestOAuthRedirectLeadsOnlyToThisUI(t *testing.T) {
 	for _, c := range []struct {
 		name, page, host string
 		secret           bool
@@ -85,7 +85,7 @@ func TestACodeComesBackToThisPageAlone(t *testing.T) {
 	}
 }
 
-func TestThePageKnowsWherePeopleLogIn(t *testing.T) {
+func TestLoginMethodsAreListed(t *testing.T) {
 	w := newWorld(t)
 	for _, id := range []string{"prod", "dev"} {
 		w.server.cfg.Login.At = append(w.server.cfg.Login.At, oauth2.NewSignIn(oauth2.SignInConfig{Server: id, Label: "the " + id, ClientID: "page", ClientSecret: "geheim", Provider: "https://" + id}))

@@ -50,7 +50,7 @@ func stalled(t *testing.T) *world {
 	return w
 }
 
-func TestWhatHoldsMessagesUpIsFound(t *testing.T) {
+func TestStuckReportCoversEveryCategory(t *testing.T) {
 	w := stalled(t)
 	queue := func(name string, ready, unacked, consumers int) string {
 		return fmt.Sprintf(`{"name":"%s","vhost":"/","messages_ready":%d,"messages_unacknowledged":%d,"consumers":%d}`, name, ready, unacked, consumers)
@@ -78,7 +78,7 @@ func TestWhatHoldsMessagesUpIsFound(t *testing.T) {
 }
 
 // No node reports a leaderless queue. The queue that lacks the most replicas comes first.
-func TestQueuesThatNobodyLeadsAreFound(t *testing.T) {
+func TestStuckReportListsLeaderlessQueues(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("boss", "monitoring", "/")
 	w.addUser("clerk", "management")
@@ -101,7 +101,7 @@ func TestQueuesThatNobodyLeadsAreFound(t *testing.T) {
 }
 
 // A node sends no more entries than the response can show.
-func TestWhatHoldsMessagesUpIsTheWorst(t *testing.T) {
+func TestStuckReportKeepsTheWorstEntries(t *testing.T) {
 	w := newWorld(t)
 	for i := range 3 * maxStuck {
 		w.clients = append(w.clients, Connection{Name: fmt.Sprintf("c%03d", i), State: "blocked"})

@@ -6,7 +6,7 @@ import (
 )
 
 // Maps in a response may be shared with the broker.
-func TestColumnsWithinColumnsLeaveTheObjectAsItIs(t *testing.T) {
+func TestNestedColumnsDoNotModifyTheObject(t *testing.T) {
 	one := struct {
 		Definition map[string]any `json:"definition"`
 	}{map[string]any{"a": 1, "b": 2}}

@@ -53,7 +53,7 @@ func TestPathsAreRoutedAsTheyWereSent(t *testing.T) {
 	}
 }
 
-func TestABadEscapeIsNothing(t *testing.T) {
+func TestInvalidEscapeMatchesNoRoute(t *testing.T) {
 	var rt router
 	rt.handle(http.MethodGet, "/api/queues/{vhost}", nil)
 	if r, _ := rt.find("/api/queues/%zz"); r != nil { // in practice, net/http rejects such a path first
