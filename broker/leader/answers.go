@@ -1,5 +1,21 @@
 package leader
 
+import (
+	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Answer is the outcome of a delivery.
+type Answer uint8
+
+const (
+	Ack     Answer = iota + 1 // basic.ack
+	Reject                    // basic.reject or basic.nack without requeue
+	Requeue                   // basic.nack with requeue, or basic.recover: returned
+	Fail                      // basic.reject with requeue: returned, and counted against the delivery limit
+	Unseen                    // never reached a client: back to its place, not counted as a return
+)
+
 // These answers refine older ones. A leader of a release before level 4 does not know them, and applies Answer.Basic.
 const (
 	// Skip removes a message like Ack, but counts it as skipped, because no client has received it.
@@ -18,4 +34,22 @@ func (a Answer) Basic() Answer {
 		return Requeue
 	}
 	return a
+}
+
+var fates = map[Answer]control.Fate{
+	Ack: control.Acked, Reject: control.Rejected, Requeue: control.Requeued, Fail: control.Failed,
+	Unseen: control.Unseen, Skip: control.Skipped, Interrupt: control.Interrupted,
+}
+
+// txAnswers maps the outcomes of the log to those of consumers.
+var txAnswers = [...]Answer{queue.TxAck: Ack, queue.TxReject: Reject, queue.TxRequeue: Requeue, queue.TxFail: Fail}
+
+// TxOutcome returns a as the outcome of a transaction's settlement. Unseen counts as Requeue.
+func (a Answer) TxOutcome() queue.TxOutcome {
+	for outcome, answer := range txAnswers {
+		if answer == a {
+			return queue.TxOutcome(outcome)
+		}
+	}
+	return queue.TxRequeue
 }

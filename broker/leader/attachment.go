@@ -4,8 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warrenmq/warren/broker/queue"
-	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
+	"github.com/warrenmq/warren/broker/leader/internal/loop"
+	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 )
 
 // attachment is an engine's side of one edge.
@@ -33,7 +34,7 @@ type Attachment struct {
 // then Resumed.
 func (e *Engine) Attach(edge EdgeID, out Outlet) (*Attachment, error) {
 	at := &attachment{edge: edge, out: out, attached: true, subs: make(map[uint64]*sub)}
-	ok := e.inbox.post(func() {
+	ok := e.loop.Post(func() {
 		old := e.edges[edge]
 		e.edges[edge] = at
 		if old == nil {
@@ -60,7 +61,7 @@ func (e *Engine) Attach(edge EdgeID, out Outlet) (*Attachment, error) {
 
 // Request asks r of the engine. It never blocks; answers come as events.
 func (a *Attachment) Request(r Request) error {
-	if !a.e.inbox.post(func() { a.e.handle(a.at, r) }) {
+	if !a.e.loop.Post(func() { a.e.handle(a.at, r) }) {
 		return ErrNotLeading
 	}
 	return nil
@@ -69,14 +70,17 @@ func (a *Attachment) Request(r Request) error {
 // Detach says that the stream is broken. What the edge holds stays its own
 // until its process is known to be gone, until it is evicted, or for Config.Grace.
 func (a *Attachment) Detach() {
-	a.e.inbox.post(func() { a.e.detached(a.at) })
+	a.e.loop.Post(func() { a.e.detached(a.at) })
 }
 
 // handle runs one request. What comes late over a stream that broke or was
 // replaced is asked again over the next.
 func (e *Engine) handle(at *attachment, r Request) {
 	at.watchdog.missed = 0 // a ping may be waiting behind many other requests
-	if at.attached && !at.gathers(r) {
+	if !at.attached {
+		return
+	}
+	if !at.buffers(r) {
 		e.do(at, r)
 	}
 }
@@ -92,7 +96,7 @@ func (e *Engine) do(at *attachment, r Request) {
 			at.out.Send(Subscribed{Sub: r.Sub, Err: err})
 			return
 		}
-		at.out.Send(Subscribed{Sub: r.Sub, Active: !s.standby, Next: s.next})
+		at.out.Send(Subscribed{Sub: r.Sub, Active: !s.Standby(), Next: s.Position()})
 	case Ping:
 		e.ping(at)
 	case Resume:
@@ -105,25 +109,22 @@ func (e *Engine) do(at *attachment, r Request) {
 		e.settle(at, r)
 	case Credit:
 		if s := at.subs[r.Sub]; s != nil {
-			s.messages += r.Messages
-			s.bytes += r.Bytes
-			e.schedule(s.q)
+			s.Messages += r.Messages
+			s.Bytes += r.Bytes
+			s.q.Schedule()
 		}
 	case Drain:
-		e.requestDrain(at, r)
+		at.requestDrain(r)
 	case Cancel:
-		s := at.subs[r.Sub]
-		if s != nil {
-			e.deactivate(s)
+		if s := at.subs[r.Sub]; s != nil {
+			s.deactivate()
+			s.sendCancelled(nil)
+		} else {
+			at.out.Send(Cancelled{Sub: r.Sub})
 		}
-		if s != nil && s.afterCommit() { // what waits for a commit still comes
-			e.control.send(at, Cancelled{Sub: r.Sub})
-			return
-		}
-		at.out.Send(Cancelled{Sub: r.Sub})
 	case Release:
 		if s := at.subs[r.Sub]; s != nil {
-			e.release(s)
+			s.release()
 			delete(at.subs, r.Sub)
 		}
 	}
@@ -171,43 +172,34 @@ func (e *Engine) subscribe(at *attachment, r Subscribe) (*sub, error) {
 	if q == nil {
 		return nil, ErrNoQueue
 	}
-	e.upToDate(q)                            // what nobody waited for is not for this one
+	q.upToDate()                             // what nobody waited for is not for this one
 	if old := at.before[r.Sub]; old != nil { // asked before over a stream that broke
 		delete(at.before, r.Sub)
-		e.release(old)
+		old.release()
 	}
 	switch {
 	case q.sealing, time.Now().Before(q.deletingUntil):
 		return nil, ErrDying
 	case r.Consumer.Browse:
-		return e.addBrowser(at, r.Sub, q, r.Consumer)
+		return at.addBrowser(r.Sub, q, r.Consumer)
 	case r.Consumer.Exclusive && q.settings.SingleActive,
-		q.exclusive() || (r.Consumer.Exclusive && q.consumers() > 0):
+		q.dispatch.Find(func(c *dispatch.Consumer) bool { return c.Exclusive || r.Consumer.Exclusive }) != nil:
 		return nil, ErrExclusive
-	case r.Consumer.Filter != "" && q.groups != nil:
+	case r.Consumer.Filter != "" && q.dispatch.Traits().RefusesFilters:
 		return nil, ErrFilterWithGroups
 	}
-	s := &sub{id: r.Sub, at: at, q: q, consumer: r.Consumer, messages: r.Consumer.Messages, bytes: r.Consumer.Bytes, active: true, fresh: !e.serving}
-	if s.consumer.Since.IsZero() {
-		s.consumer.Since = time.Now()
+	s := newSub(at, r.Sub, q, r.Consumer, true)
+	s.fresh = !e.serving
+	if s.Since.IsZero() {
+		s.Since = time.Now()
 	}
-	if err := e.begin(s); err != nil {
+	if err := q.dispatch.Open(&s.Consumer, nil); err != nil {
 		return nil, err
 	}
-	if err := e.openView(s, nil); err != nil {
-		return nil, err
-	}
-	e.elect(q) // those that wait come first
 	at.subs[r.Sub] = s
-	q.add(s)
-	q.had = true
-	e.schedule(q)
-	if q.settings.SingleActive {
-		s.standby = !e.serving || q.sole != nil
-		if !s.standby {
-			q.sole = s
-		}
-	}
+	q.dispatch.Subscribe(&s.Consumer)
+	q.hadConsumer = true
+	q.Schedule()
 	return s, nil
 }
 
@@ -223,63 +215,24 @@ func (e *Engine) detached(at *attachment) {
 func (e *Engine) awaitReturn(at *attachment, within time.Duration) {
 	at.attached = false
 	deadline := time.Now().Add(within)
-	var again timerEvent
-	again.do = func() {
+	var again loop.Timer
+	again.Do = func() {
 		switch {
 		case e.edges[at.edge] != at: // it is back
 		case e.cfg.EdgeGone(at.edge) || !time.Now().Before(deadline):
 			delete(e.edges, at.edge)
 			for _, s := range at.before {
-				e.release(s)
+				s.release()
 			}
 			for _, s := range at.subs {
-				e.release(s)
+				s.release()
 			}
 			e.arrived(at.edge)
 		default:
-			e.clock.at(&again, time.Now().Add(100*time.Millisecond))
+			e.loop.At(&again, time.Now().Add(100*time.Millisecond))
 		}
 	}
-	again.do()
-}
-
-// deactivate ends the deliveries to s.
-func (e *Engine) deactivate(s *sub) {
-	if !s.active {
-		return
-	}
-	s.active = false
-	if s.consumer.Browse {
-		s.q.dropBrowser(s)
-		return
-	}
-	if e.queues[s.q.id] == s.q {
-		e.schedule(s.q)
-		e.abandoned(s.q)
-	}
-}
-
-// abandoned tells of a queue that has lost its last consumer, as far as anybody knows.
-func (e *Engine) abandoned(q *queueRuntime) {
-	if !e.serving || !q.had || q.consumers() > 0 || !q.drainDeadline.IsZero() {
-		return
-	}
-	q.used = time.Now()
-	e.cfg.Unused(q.id)
-}
-
-// release ends s and requeues its unacknowledged messages through the log.
-func (e *Engine) release(s *sub) {
-	e.requeueUnacked(s)
-	s.q.drop(s)
-	e.deactivate(s)
-}
-
-// requeueUnacked requeues the unacknowledged messages of s.
-func (e *Engine) requeueUnacked(s *sub) {
-	for _, seq := range s.q.unackedBy(s) {
-		e.settleDelivery(s.q, s, seq, Interrupt)
-	}
+	again.Do()
 }
 
 // settle applies the outcomes that an edge reports for its deliveries.
@@ -293,72 +246,21 @@ func (e *Engine) settle(at *attachment, r Settle) {
 		return
 	}
 	if s.q.settings.SingleActive {
-		e.schedule(s.q) // it may have been all that a better one waited for
+		s.q.Schedule() // it may have been all that a better one waited for
 	}
-	e.queueUnackedReport(s.q)
-	s.eachUnacked(r.Spans, func(seq uint64) {
-		if r.Modification != nil {
-			e.modify(s.q, seq, r.Answer, r.Modification)
-		}
-		e.settleDelivery(s.q, s, seq, r.Answer)
-	})
-}
-
-// settleDelivery applies a consumer's outcome to one unacknowledged delivery.
-func (e *Engine) settleDelivery(q *queueRuntime, s *sub, seq uint64, a Answer) {
-	f, logged := a.fate()
-	if !logged && a != Unseen {
-		return // an edge of a version to come
+	s.q.UnackedChanged()
+	fate, known := fates[r.Answer]
+	if !known {
+		return // the edge runs a newer release
 	}
-	if q.pins.has(seq) {
-		q.postponeOutcome(s, seq, a)
-		return
+	for _, span := range r.Spans {
+		s.q.msgs.EachUnacked(&s.Holder, tracker.Span(span), func(seq uint64) {
+			if r.Modification != nil {
+				e.modify(s.q, seq, r.Answer, r.Modification)
+			}
+			s.q.msgs.Settle(&s.Holder, seq, fate)
+		})
 	}
-	h, ok := q.removeUnacked(s, seq)
-	if !ok {
-		return
-	}
-	if q.groups != nil && (f.returns() || a == Unseen) {
-		q.groups.requeue(seq)
-	}
-	if a == Unseen {
-		e.unseen(q, seq, h)
-		return
-	}
-	q.seen = max(q.seen, seq)
-	if f == requeued && e.countsReturns(q) {
-		f = failed
-	}
-	if f.returns() {
-		q.returning++
-	}
-	if f == acked {
-		e.countEvent(q, stats.Ack, 1)
-	}
-	if h.claimed {
-		q.gone[seq] = f.returns()
-	}
-	e.end(q, f, seq, h.bytes)
-}
-
-// countsReturns reports whether every return counts as a failed delivery in q.
-func (e *Engine) countsReturns(q *queueRuntime) bool {
-	return q.settings.Counting == queue.CountReturns || (q.settings.Counting == queue.CountByDefault && e.cfg.CountReturns)
-}
-
-// unseen makes a message ready again that never reached a client.
-func (e *Engine) unseen(q *queueRuntime, seq uint64, h unackedMessage) {
-	if q.prioritized() && seq > q.overtaken { // others of its priority may have gone out since
-		q.seenBefore = max(q.seenBefore, seq)
-	}
-	q.left(seq)
-	if q.hasTTL() {
-		e.comeBack(q, []queue.Range{{First: seq, Last: seq}})
-	} else {
-		q.putBack(seq, h.priority)
-	}
-	e.schedule(q)
-	e.queueUnackedReport(q)
 }
 
 // get asks for one message for basic.get.
@@ -372,20 +274,37 @@ func (e *Engine) get(at *attachment, r Get) {
 		at.out.Send(Got{Sub: r.Sub, Err: err})
 		return
 	}
-	e.upToDate(q)
+	q.upToDate()
 	q.used = time.Now()
-	get := pendingGet{at.holder(r.Sub, q, r.NoAck), r.NoAck}
-	if q.groups != nil && q.leaving > 0 {
-		e.getAfterCommit(q, get)
+	s := at.holder(r.Sub, q, r.NoAck)
+	if q.awaitsSettlements() {
+		e.control.afterCommit(func() {
+			if at.subs[s.id] == s && !q.Removed() {
+				q.dispatch.Get(&s.Consumer, r.NoAck)
+				q.Schedule()
+			}
+		})
 		return
 	}
-	q.gets = append(q.gets, get)
-	e.schedule(q)
+	q.dispatch.Get(&s.Consumer, r.NoAck)
+	q.Schedule()
+}
+
+// holder is the subscription that holds what basic.get took.
+func (at *attachment) holder(id uint64, q *queueRuntime, noAck bool) *sub {
+	if s := at.subs[id]; s != nil && s.q == q {
+		s.NoAck = noAck
+		return s
+	}
+	s := newSub(at, id, q, Consumer{NoAck: noAck}, false)
+	at.subs[id] = s
+	q.dispatch.Add(&s.Consumer)
+	return s
 }
 
 // refusesGet says why nobody may take single messages.
 func (q *queueRuntime) refusesGet() error {
-	if q.stream {
+	if q.dispatch.Traits().KeepsMessages {
 		return ErrStream
 	}
 	if q.settings.SingleActive && q.settings.Quorum { // others let it be, as in RabbitMQ, and exclusive consumers do
@@ -394,14 +313,20 @@ func (q *queueRuntime) refusesGet() error {
 	return nil
 }
 
-// holder is the subscription that holds what basic.get took.
-func (at *attachment) holder(id uint64, q *queueRuntime, noAck bool) *sub {
-	if s := at.subs[id]; s != nil && s.q == q {
-		s.consumer.NoAck = noAck
-		return s
+// awaitsSettlements reports whether a get or a drain must wait for the next commit. A client that acknowledges a
+// message and then requests the next one of its group would otherwise find the key still busy.
+func (q *queueRuntime) awaitsSettlements() bool {
+	return q.dispatch.Traits().StrictOrder && q.msgs.Leaving()
+}
+
+// addBrowser starts a browser, or resumes it.
+func (at *attachment) addBrowser(id uint64, q *queueRuntime, c Consumer) (*sub, error) {
+	s := newSub(at, id, q, c, true)
+	if err := q.dispatch.Open(&s.Consumer, nil); err != nil {
+		return nil, err
 	}
-	s := &sub{id: id, at: at, q: q, consumer: Consumer{NoAck: noAck}}
+	q.dispatch.Add(&s.Consumer)
 	at.subs[id] = s
-	q.add(s)
-	return s
+	q.Schedule()
+	return s, nil
 }

@@ -2,8 +2,6 @@ package leader
 
 import (
 	"context"
-	"math"
-	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/message"
@@ -19,9 +17,6 @@ const (
 	browseBytes = 4 << 20
 	// browsePage is how many messages are listed at once on the engine's goroutine.
 	browsePage = 256
-	// unackedSortLimit is how many unacknowledged messages are sorted to fill one page. It is more than a page,
-	// because some of them may already be settled.
-	unackedSortLimit = 8 << 10
 )
 
 // Browse says which messages of a queue somebody wants to see. Nothing becomes of them.
@@ -70,7 +65,8 @@ func (e *Engine) Browse(ctx context.Context, id queue.ID, b Browse) (s Sight, er
 			scanned++
 			m := &page[i]
 			b.After = m.Number
-			if m.Message, _, err = e.readMessage(&m.Item); err != nil {
+			m.Message, _, err = e.store.Message(&m.Item)
+			if err != nil {
 				if e.settledMeanwhile(id, m, b.Letters) {
 					continue
 				}
@@ -111,13 +107,13 @@ func (e *Engine) settledMeanwhile(id queue.ID, m *Browsed, dead bool) (gone bool
 func (e *Engine) browsePage(ctx context.Context, id queue.ID, b *Browse) ([]Browsed, error) {
 	pages := make(chan []Browsed, 1)
 	r := e.call(ctx, func(done func(reply)) {
-		e.takenOver(func() {
+		e.afterTakeover(func() {
 			q := e.runtimeOf(id)
 			if q == nil {
 				done(reply{err: ErrNoQueue})
 				return
 			}
-			e.upToDate(q)
+			q.upToDate()
 			e.cfg.Log.Locked(func(s *queue.State) {
 				switch sq := s.Queue(id); {
 				case sq == nil:
@@ -149,7 +145,7 @@ func browseDeadLetters(sq *queue.Queue, after uint64) (page []Browsed) {
 // browse lists messages that are ready or held. The caller holds the state's lock.
 func (q *queueRuntime) browse(sq *queue.Queue, after uint64) (page []Browsed) {
 	for it, ok := sq.After(after); ok && len(page) < browsePage; it, ok = sq.After(it.Seq) {
-		if returns, gone := q.gone[it.Seq]; !gone || returns || q.isUnacked(it.Seq) {
+		if !q.msgs.Ending(it.Seq) || q.msgs.IsUnacked(it.Seq) {
 			page = append(page, q.browsed(it))
 		}
 	}
@@ -158,7 +154,7 @@ func (q *queueRuntime) browse(sq *queue.Queue, after uint64) (page []Browsed) {
 
 // browseUnacked lists only unacknowledged messages, without scanning the ready ones.
 func (q *queueRuntime) browseUnacked(sq *queue.Queue, after uint64) (page []Browsed) {
-	for _, seq := range lowest(q.unacked, after) {
+	for _, seq := range q.msgs.UnackedAfter(after) {
 		if it, there := sq.Lookup(seq); there && len(page) < browsePage {
 			page = append(page, q.browsed(it))
 		}
@@ -166,28 +162,10 @@ func (q *queueRuntime) browseUnacked(sq *queue.Queue, after uint64) (page []Brow
 	return page
 }
 
-// lowest are the first numbers above after, in order: all, or a good many.
-func lowest(unacked map[uint64]unackedMessage, after uint64) []uint64 {
-	list, below := make([]uint64, 0, min(len(unacked), unackedSortLimit)), uint64(math.MaxUint64)
-	for seq := range unacked {
-		if seq <= after || seq >= below {
-			continue
-		}
-		list = append(list, seq)
-		if len(list) == unackedSortLimit { // the lower half is enough
-			slices.Sort(list)
-			list = list[:unackedSortLimit/2]
-			below = list[len(list)-1]
-		}
-	}
-	slices.Sort(list)
-	return list
-}
-
 func (q *queueRuntime) browsed(it queue.Item) Browsed {
-	m := Browsed{Item: it, Number: it.Seq, Redelivered: !q.stream && (it.Returned > 0 || it.Delivered || it.Seq <= q.seenBefore)}
-	if h := q.unacked[it.Seq]; h.s != nil {
-		m.Held, m.Consumer = true, h.s.consumer.Tag
+	m := Browsed{Item: it, Number: it.Seq, Redelivered: !q.dispatch.Traits().KeepsMessages && q.msgs.Mark.Redelivered(&it)}
+	if h := q.msgs.HolderOf(it.Seq); h != nil {
+		m.Held, m.Consumer = true, h.Tag
 	}
 	return m
 }

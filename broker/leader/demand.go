@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
+	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
@@ -15,7 +17,7 @@ const DemandWait = 5 * time.Second
 type demandWatch struct {
 	known   bool
 	done    func(reply)
-	timeout timerEvent
+	timeout loop.Timer
 }
 
 // AwaitDemand reports whether a federated queue wants messages from its upstreams. It does while it has no ready
@@ -24,7 +26,7 @@ type demandWatch struct {
 //
 // It returns as soon as the result differs from known, and otherwise after DemandWait. It does not count as use of the queue.
 func (e *Engine) AwaitDemand(ctx context.Context, id queue.ID, known bool) (bool, error) {
-	r := e.call(ctx, func(done func(reply)) { e.takenOver(func() { e.watchDemand(id, known, done) }) })
+	r := e.call(ctx, func(done func(reply)) { e.afterTakeover(func() { e.watchDemand(id, known, done) }) })
 	return r.demand, r.err
 }
 
@@ -35,28 +37,31 @@ func (e *Engine) watchDemand(id queue.ID, known bool, done func(reply)) {
 		return
 	}
 	w := &demandWatch{known: known, done: done}
-	w.timeout.do = func() {
-		e.finishDemandWatches(id, e.hasDemand(e.queues[id]), func(other *demandWatch) bool { return other == w })
+	w.timeout.Do = func() {
+		e.finishDemandWatches(id, hasDemand(e.queues[id]), func(other *demandWatch) bool { return other == w })
 	}
-	e.clock.at(&w.timeout, time.Now().Add(DemandWait))
+	e.loop.At(&w.timeout, time.Now().Add(DemandWait))
 	if e.demandWatches == nil {
 		e.demandWatches = make(map[queue.ID][]*demandWatch)
 	}
 	e.demandWatches[id] = append(e.demandWatches[id], w)
-	e.schedule(q)
+	q.Schedule()
 }
 
-func (e *Engine) hasDemand(q *queueRuntime) bool {
-	return q != nil && !q.settings.Paused &&
-		slices.ContainsFunc(q.subs, func(s *sub) bool { return s.consumer.Priority >= 0 && s.hasCredit() }) && e.readyCount(q) == 0
+func hasDemand(q *queueRuntime) bool {
+	if q == nil || q.settings.Paused {
+		return false
+	}
+	waiting := q.dispatch.Find(func(c *dispatch.Consumer) bool { return c.Priority >= 0 && c.HasCredit() })
+	return waiting != nil && q.msgs.ReadyCount() == 0
 }
 
 // reportDemand runs after q was served. While only a Mark delays deliveries, the ready messages are no backlog.
 func (e *Engine) reportDemand(q *queueRuntime) {
-	if len(e.demandWatches[q.id]) == 0 || (q.stalled && q.marking) {
+	if len(e.demandWatches[q.id]) == 0 || q.awaitsMark() {
 		return
 	}
-	demand := e.hasDemand(q)
+	demand := hasDemand(q)
 	e.finishDemandWatches(q.id, demand, func(w *demandWatch) bool { return w.known != demand })
 }
 
@@ -65,7 +70,7 @@ func (e *Engine) finishDemandWatches(id queue.ID, demand bool, due func(*demandW
 		if !due(w) {
 			return false
 		}
-		e.clock.stop(&w.timeout)
+		e.loop.Cancel(&w.timeout)
 		w.done(reply{demand: demand})
 		return true
 	})

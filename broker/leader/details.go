@@ -29,17 +29,17 @@ const detailScanLimit = 1 << 14
 
 // details scans the first messages of a queue, which is where requeued messages are. The caller holds the state's
 // lock.
-func (e *Engine) details(sq *queue.Queue) Details {
-	d := Details{Latency: e.cfg.Log.Latency()}
+func (t *statistics) details(sq *queue.Queue) Details {
+	d := Details{Latency: t.log.Latency()}
 	if sq.Settings().MaxPriority > 0 {
 		d.Priorities = make(map[uint8]uint64)
 	}
-	q := e.queues[sq.ID()]
+	q := t.queues[sq.ID()]
 	it, ok := sq.After(0)
 	for n := 0; ok && n < detailScanLimit; it, ok = sq.After(it.Seq) {
 		n++
 		d.Returns[min(bits.Len32(it.Returned), len(ReturnBounds))]++
-		if q != nil && q.taken(it.Seq) {
+		if q != nil && q.msgs.Taken(it.Seq) {
 			continue
 		}
 		if it.Returned > 0 {
@@ -52,8 +52,8 @@ func (e *Engine) details(sq *queue.Queue) Details {
 	if ok { // the scan did not reach the end, so the counts are incomplete
 		d.Priorities = nil
 	}
-	if q != nil && len(q.retries.until) > 0 && len(q.retries.due) > 0 {
-		d.NextRetry, d.LastRetry = time.Unix(0, q.retries.due[0].at), time.Unix(0, q.retries.last)
+	if q != nil {
+		d.NextRetry, d.LastRetry = q.msgs.Delays()
 	}
 	return d
 }

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"github.com/warrenmq/warren/broker/leader/internal/seqs"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 )
@@ -9,7 +10,7 @@ import (
 // leaders count, so a message counts once for each of its queues, however many replicas have it.
 type writes struct {
 	counted map[queue.ID]uint64 // queue.Queue.Published when it was last recorded, if not 0
-	fresh   map[string]uint64   // by virtual host; empty between calls of countWrites
+	fresh   map[string]uint64   // by virtual host; empty between calls of count
 }
 
 // begin leaves what came before to earlier leaders.
@@ -29,32 +30,24 @@ func (w *writes) record(id queue.ID, sq *queue.Queue) {
 		delete(w.counted, id)
 		return
 	}
-	if n, vhost := less(sq.Published(), w.counted[id]), sq.Settings().VHost; n > 0 && vhost != "" {
+	if n, vhost := seqs.Minus(sq.Published(), w.counted[id]), sq.Settings().VHost; n > 0 && vhost != "" {
 		w.counted[id] = sq.Published()
 		w.fresh[vhost] += n
 	}
 }
 
-// countWrites counts what applied entries have brought.
-func (e *Engine) countWrites(touched []queue.ID) {
-	if e.cfg.VHosts == nil || len(touched) == 0 {
+// count counts what applied entries have brought.
+func (w *writes) count(log Log, vhosts *stats.VHosts, touched []queue.ID) {
+	if vhosts == nil || len(touched) == 0 {
 		return
 	}
-	e.cfg.Log.Locked(func(s *queue.State) {
+	log.Locked(func(s *queue.State) {
 		for _, id := range touched {
-			e.writes.record(id, s.Queue(id))
+			w.record(id, s.Queue(id))
 		}
 	})
-	for vhost, n := range e.writes.fresh {
-		e.cfg.VHosts.Of(vhost).Disk.Writes.Add(n)
+	for vhost, n := range w.fresh {
+		vhosts.Of(vhost).Disk.Writes.Add(n)
 	}
-	clear(e.writes.fresh)
-}
-
-// countRead counts a message that was in memory no more.
-func (e *Engine) countRead(q *queueRuntime) {
-	e.countEvent(q, stats.DiskRead, 1)
-	if e.cfg.VHosts != nil && q.settings.VHost != "" {
-		e.cfg.VHosts.Of(q.settings.VHost).Disk.Reads.Add(1)
-	}
+	clear(w.fresh)
 }

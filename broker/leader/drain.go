@@ -27,35 +27,34 @@ type pendingDrain struct {
 	unused     int // taken back so far
 }
 
-func (e *Engine) requestDrain(at *attachment, r Drain) {
+func (at *attachment) requestDrain(r Drain) {
 	s := at.subs[r.Sub]
 	if s == nil {
 		return
 	}
 	begin := func() {
-		if s.active {
+		if s.Active {
 			s.q.drains = append(s.q.drains, pendingDrain{s: s, keepCredit: r.KeepCredit})
-			e.schedule(s.q)
+			s.q.Schedule()
 		}
 	}
-	if s.q.groups != nil && s.q.leaving > 0 { // a settlement frees its key only when it is committed
-		e.control.then = append(e.control.then, begin)
+	if s.q.awaitsSettlements() {
+		s.q.e.control.afterCommit(begin)
 	} else {
 		begin()
 	}
 }
 
 // finishDrains ends a pass over q. Everything that delays a drain schedules q again when it is over.
-func (e *Engine) finishDrains(q *queueRuntime) {
-	if len(q.drains) == 0 || e.err != nil {
+func (q *queueRuntime) finishDrains() {
+	if len(q.drains) == 0 || q.e.loop.Err() != nil {
 		return
 	}
-	if !e.cfg.Log.Leased() { // another leader may have more messages
-		e.later(q, leaseRetry)
+	if !q.checkLease() { // another leader may have more messages
 		return
 	}
 	for i := range q.drains {
-		if d := &q.drains[i]; e.finishDrain(q, d) {
+		if d := &q.drains[i]; q.finishDrain(d) {
 			d.s = nil
 		}
 	}
@@ -63,44 +62,25 @@ func (e *Engine) finishDrains(q *queueRuntime) {
 }
 
 // finishDrain reports whether d is no longer pending.
-func (e *Engine) finishDrain(q *queueRuntime, d *pendingDrain) bool {
+func (q *queueRuntime) finishDrain(d *pendingDrain) bool {
 	s := d.s
-	if !s.active || !s.at.attached {
+	if !s.Active || !s.at.attached {
 		return true
 	}
-	if !s.exhausted() && (!d.keepCredit || s.bytes > 0) { // a slow consumer would delay a count for its whole backlog
+	if !q.dispatch.Exhausted(&s.Consumer) && (!d.keepCredit || s.Bytes > 0) { // a slow consumer would delay a count for its whole backlog
 		return false
 	}
-	if !d.keepCredit && s.messages > 0 {
-		d.unused, s.messages = d.unused+s.messages, 0
+	if !d.keepCredit && s.Messages > 0 {
+		d.unused, s.Messages = d.unused+s.Messages, 0
 	}
-	event := Drained{Sub: s.id, Unused: d.unused, Ready: e.readyCount(q)}
-	if q.stream || s.consumer.Browse {
-		event.Ready = min(event.Ready, less(q.next, s.next))
-	}
+	event := Drained{Sub: s.id, Unused: d.unused, Ready: q.dispatch.Available(&s.Consumer)}
 	switch {
 	case s.deferred == 0:
 		s.at.out.Send(event)
 	case d.keepCredit: // more deliveries may always be waiting for a commit
-		e.control.send(s.at, event)
+		q.e.control.send(s.at, event)
 	default: // a deferred delivery that is withheld returns its credit
 		return false
 	}
 	return true
-}
-
-// exhausted reports whether the pass that has just ended gave s everything that it can have now.
-func (s *sub) exhausted() bool {
-	q := s.q
-	switch {
-	case s.consumer.Messages >= 0 && s.messages <= 0, s.standby, q.settings.Paused && !s.consumer.Browse:
-		return true
-	case q.stream || s.consumer.Browse:
-		return s.next >= q.next
-	case s.bytes <= 0, q.stalled:
-		return false
-	case s.view != nil:
-		return !s.view.scanning
-	}
-	return q.groups == nil || !q.scanLag.continues
 }

@@ -1,6 +1,11 @@
 package leader
 
-import "time"
+import (
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/leader/internal/loop"
+)
 
 // missedPingsMax is how many intervals in a row an edge may miss before it is evicted: 4 s.
 // Intervals are counted rather than timed, so a pause of the leader itself counts as one.
@@ -11,7 +16,7 @@ const missedPingsMax = 8
 type watchdog struct {
 	on     bool
 	missed int
-	check  timerEvent
+	check  loop.Timer
 }
 
 // ping responds to an edge's Ping.
@@ -27,7 +32,7 @@ func (e *Engine) watch(at *attachment) {
 		return
 	}
 	w.on = true
-	w.check.do = func() {
+	w.check.Do = func() {
 		if e.edges[at.edge] != at {
 			return
 		}
@@ -36,9 +41,9 @@ func (e *Engine) watch(at *attachment) {
 			e.evict(at)
 			return
 		}
-		e.clock.at(&w.check, time.Now().Add(PingInterval))
+		e.loop.At(&w.check, time.Now().Add(PingInterval))
 	}
-	w.check.do()
+	w.check.Do()
 }
 
 // evict requeues the messages of a silent edge and lets other consumers take over from its single active ones.
@@ -48,16 +53,13 @@ func (e *Engine) evict(at *attachment) {
 	requeued := 0
 	for _, subs := range []map[uint64]*sub{at.before, at.subs} {
 		for _, s := range subs {
-			requeued += s.unacked
-			e.requeueUnacked(s)
-			if s.q.sole == s {
-				s.q.sole, s.standby = nil, true
-				e.schedule(s.q)
-			}
+			requeued += s.Unacked()
+			s.q.msgs.SettleAll(&s.Holder, control.Interrupted)
+			s.q.dispatch.Demote(&s.Consumer)
 		}
 	}
 	if requeued > 0 {
-		e.logger.Warn("node stopped responding; requeued the unacknowledged messages of its consumers", "node", at.edge.Node, "messages", requeued)
+		e.cfg.Logger.Warn("node stopped responding; requeued the unacknowledged messages of its consumers", "node", at.edge.Node, "messages", requeued)
 	}
 	if at.attached {
 		at.out.Send(Evicted{})

@@ -16,20 +16,16 @@ type Modification struct {
 // modify adds a modification to the control batch that also gets the outcome of the delivery. Both are therefore
 // applied together, and a repeated settlement has no effect, because its Span no longer names a delivery.
 func (e *Engine) modify(q *queueRuntime, seq uint64, a Answer, m *Modification) {
-	if (a != Requeue && a != Fail && a != Reject) || q.pins.has(seq) {
+	if (a != Requeue && a != Fail && a != Reject) || q.msgs.Pinned(seq) {
 		return
 	}
-	c := queue.Modify{Queue: q.id, Seq: seq, Annotations: m.Annotations, Uncounted: a == Requeue && !e.countsReturns(q)}
+	c := queue.Modify{Queue: q.id, Seq: seq, Annotations: m.Annotations, Uncounted: a == Requeue && !q.msgs.CountsReturns()}
 	if a != Reject {
 		c.NotBefore = min(max(m.NotBefore, 0), queue.MaxNotBefore)
 	}
-	// The second limit bounds the size of the log entry.
-	if n := len(c.Annotations); n > queue.MaxAnnotationBytes || e.control.annotationBytes+n > 4*queue.MaxQueueAnnotationBytes {
-		c.Annotations = nil
+	if !e.control.Modify(c) {
 		e.reportDroppedAnnotations(q)
 	}
-	e.control.annotationBytes += len(c.Annotations)
-	e.control.modifies = append(e.control.modifies, c)
 }
 
 // modified follows the commit of modifications and their requeues. A time that a consumer has set replaces the delay
@@ -43,14 +39,8 @@ func (e *Engine) modified(modifies []queue.Modify, answers []queue.Answer) {
 		if answers[i].Count == 0 && len(c.Annotations) > 0 {
 			e.reportDroppedAnnotations(q)
 		}
-		if c.NotBefore == 0 {
-			continue
-		}
-		if _, gone := q.gone[c.Seq]; !gone && len(e.live(q, []queue.Range{{First: c.Seq, Last: c.Seq}})) > 0 {
-			if at := time.UnixMilli(c.NotBefore); at.After(e.cfg.Clock.Now()) || q.retries.waits(c.Seq) {
-				q.retries.add(c.Seq, at)
-				e.schedule(q)
-			}
+		if c.NotBefore != 0 {
+			q.msgs.DelayUntil(c.Seq, time.UnixMilli(c.NotBefore))
 		}
 	}
 }
@@ -65,16 +55,9 @@ func (e *Engine) reportDroppedAnnotations(q *queueRuntime) {
 	}
 	if now := time.Now(); now.Sub(e.annotationsWarned) > annotationWarnInterval {
 		e.annotationsWarned = now
-		e.logger.Warn("annotation limit reached; messages are requeued or dead-lettered without their new annotations",
+		e.cfg.Logger.Warn("annotation limit reached; messages are requeued or dead-lettered without their new annotations",
 			"vhost", q.settings.VHost, "queue", q.settings.Name, "limit_bytes", queue.MaxQueueAnnotationBytes)
 	}
-}
-
-// readMessage reads a message from the log, with the annotations that consumers have added.
-func (e *Engine) readMessage(it *queue.Item) (m queue.Message, fromDisk bool, err error) {
-	m, fromDisk, err = e.cfg.Log.Message(it.Ref)
-	it.Modification.ApplyTo(&m)
-	return m, fromDisk, err
 }
 
 // Equal reports whether two modifications have the same effect.

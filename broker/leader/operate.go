@@ -5,13 +5,14 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/leader/internal/dlx"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
 // MaxOperated is how many messages one Operation may name.
 const MaxOperated = 1000
 
-// movesAhead limits the messages that one Operation has in flight. maxDeadLetterBytesInFlight also applies.
+// movesAhead limits the messages that one Operation has in flight. dlx.MaxBytesInFlight also applies.
 const movesAhead = 64
 
 // Destination is where an operator moves a message. It is routed like a publish, and is
@@ -48,23 +49,23 @@ var ErrNotMoved = errors.New("not moved")
 func (e *Engine) Operate(ctx context.Context, id queue.ID, o Operation) (Operated, error) {
 	results := make(chan Operated, 1)
 	r := e.call(ctx, func(done func(reply)) {
-		e.takenOver(func() {
+		e.afterTakeover(func() {
 			switch q := e.runtimeOf(id); {
 			case q == nil:
 				done(reply{err: ErrNoQueue})
-			case q.stream:
+			case q.dispatch.Traits().KeepsMessages:
 				done(reply{err: ErrStream})
-			case len(o.Numbers) > MaxOperated || (o.To != nil && e.deadLetter == nil):
+			case len(o.Numbers) > MaxOperated || (o.To != nil && e.cfg.DeadLetter == nil):
 				done(reply{err: ErrUnavailable})
 			default:
-				e.upToDate(q)
+				q.upToDate()
 				numbers := slices.Compact(slices.Sorted(slices.Values(o.Numbers)))
 				op := &operation{e: e, id: id, Operation: o, left: numbers}
 				op.done = func() {
 					results <- op.result
 					done(reply{})
 				}
-				op.goOn()
+				op.advance()
 			}
 		})
 	})
@@ -86,13 +87,13 @@ type operation struct {
 	done     func()
 }
 
-// goOn starts on the next messages, up to the in-flight limits. It finishes the operation when all messages are
+// advance starts on the next messages, up to the in-flight limits. It finishes the operation when all messages are
 // handled and the result is committed.
-func (o *operation) goOn() {
-	if len(o.left) > 0 {
-		o.e.noteLeaving() // a message that a consumer has just settled is still in the state
+func (o *operation) advance() {
+	if q := o.e.queues[o.id]; q != nil && len(o.left) > 0 {
+		q.msgs.IndexLeaving() // a message that a consumer has just settled is still in the state
 	}
-	for len(o.left) > 0 && o.inFlight < movesAhead && o.bytes < maxDeadLetterBytesInFlight {
+	for len(o.left) > 0 && o.inFlight < movesAhead && o.bytes < dlx.MaxBytesInFlight {
 		number := o.left[0]
 		o.left = o.left[1:]
 		q := o.e.runtimeOf(o.id)
@@ -107,56 +108,43 @@ func (o *operation) goOn() {
 		}
 	}
 	if o.inFlight == 0 && len(o.left) == 0 {
-		o.e.control.then = append(o.e.control.then, o.done)
-		o.e.inbox.wake()
+		o.e.control.afterCommit(o.done)
+		o.e.loop.Wake()
 	}
 }
 
 // take deals with a message.
 func (o *operation) take(q *queueRuntime, seq uint64) {
-	it, ok := queue.Item{}, false
-	o.e.cfg.Log.Locked(func(s *queue.State) {
-		if sq := s.Queue(q.id); sq != nil {
-			it, ok = sq.Lookup(seq)
-		}
-	})
-	until, waits := q.retries.until[seq]
-	delete(q.retries.until, seq) // an operator does not wait
+	it, ok := o.e.store.Lookup(q.id, seq)
+	restoreDelay := q.msgs.CancelDelay(seq) // an operator does not wait
 	switch {
-	case q.isUnacked(seq), q.gone[seq]: // or its requeue is in flight
+	case q.msgs.IsUnacked(seq), q.msgs.IsReturning(seq):
 		o.result.Held++
-	case !ok || q.taken(seq): // or its settlement is in flight
+	case !ok || q.msgs.Taken(seq): // or its settlement is in flight
 	case o.To == nil:
 		o.result.Done++
-		q.gone[seq] = false // nobody gets it before that is committed
-		o.e.kill(q, deleted, it)
+		q.msgs.Delete(it)
 	default:
-		sent := o.send(q, Dead{}, &it, func(bytes int) { q.setAside(it, bytes) }, func(err error) { o.moved(it, err) })
-		if waits && !sent {
-			q.retries.until[seq] = until
+		sent := o.send(q, Dead{}, &it, func(bytes int) { q.msgs.BeginMove(it, bytes) }, func(err error) { o.moved(it, err) })
+		if !sent {
+			restoreDelay()
 		}
 	}
 }
 
 // takeDeadLetter moves or drops a pending dead-lettered message, which may already be in flight to its targets.
 func (o *operation) takeDeadLetter(q *queueRuntime, number uint64) {
-	dead, ok := o.e.pendingDeadLetter(q.id, number)
+	dead, ok := q.deadLetters.Lookup(number)
 	if !ok {
 		return
 	}
-	if _, moving := q.deadLetters.moving[number]; moving { // this was asked for before
+	if !q.deadLetters.BeginMove(number) {
 		o.result.Held++
 		return
 	}
-	begin := func(int) {
-		if q.deadLetters.moving == nil {
-			q.deadLetters.moving = make(map[uint64]struct{})
-		}
-		q.deadLetters.moving[number] = struct{}{}
-	}
 	end := func(err error) {
 		if err != nil {
-			delete(q.deadLetters.moving, number)
+			q.deadLetters.EndMove(number)
 			o.fail(err)
 			return
 		}
@@ -165,20 +153,21 @@ func (o *operation) takeDeadLetter(q *queueRuntime, number uint64) {
 		if o.To == nil {
 			outcome = queue.DeadLetterByOperator
 		}
-		o.e.control.endDeadLetter(q.id, number, outcome)
-		o.e.control.then = append(o.e.control.then, func() { delete(q.deadLetters.moving, number) })
+		o.e.control.EndDeadLetter(q.id, number, outcome)
+		o.e.control.afterCommit(func() { q.deadLetters.EndMove(number) })
 	}
 	if o.To == nil {
-		begin(0)
 		end(nil)
 		return
 	}
-	o.send(q, Dead{Reason: dead.Reason, Died: dead.Died}, &dead.Item, begin, end)
+	if !o.send(q, Dead{Reason: dead.Reason, Died: dead.Died}, &dead.Item, func(int) {}, end) {
+		q.deadLetters.EndMove(number)
+	}
 }
 
 // send passes a message on, if it can be read; then hears on the engine's goroutine what became of it.
 func (o *operation) send(q *queueRuntime, d Dead, it *queue.Item, begin func(bytes int), then func(error)) (sent bool) {
-	m, _, err := o.e.readMessage(it)
+	m, _, err := o.e.store.Message(it)
 	if err != nil {
 		o.fail(err)
 		return false
@@ -188,12 +177,12 @@ func (o *operation) send(q *queueRuntime, d Dead, it *queue.Item, begin func(byt
 	o.inFlight++
 	o.bytes += size
 	d.Message, d.To = m, o.To
-	o.e.deadLetter(q.settings, d, func(err error) {
-		o.e.inbox.post(func() {
+	o.e.router.send(&q.settings, d, func(err error) {
+		o.e.loop.Post(func() {
 			o.inFlight--
 			o.bytes -= size
 			then(err)
-			o.goOn()
+			o.advance()
 		})
 	})
 	return true
@@ -212,33 +201,12 @@ func (o *operation) moved(it queue.Item, err error) {
 	if q == nil {
 		return
 	}
-	h, ok := q.removeUnacked(q.aside, it.Seq)
-	if !ok {
+	if !q.msgs.EndMove(it, err == nil) {
 		return
 	}
-	if err == nil {
-		o.result.Done++
-		q.gone[it.Seq] = false
-		o.e.end(q, moved, it.Seq, h.bytes)
+	if err != nil {
+		o.fail(err)
 		return
 	}
-	o.fail(err)
-	if q.hasTTL() {
-		o.e.comeBack(q, []queue.Range{{First: it.Seq, Last: it.Seq}})
-	} else {
-		q.putBack(it.Seq, it.Priority)
-	}
-	o.e.schedule(q)
-}
-
-// setAside keeps a ready message from consumers while it is moved. It does not count as
-// delivered: no other one has been overtaken by it.
-func (q *queueRuntime) setAside(it queue.Item, bytes int) {
-	if q.aside == nil {
-		q.aside = &sub{q: q}
-	}
-	q.unacked[it.Seq] = unackedMessage{s: q.aside, bytes: bytes, priority: it.Priority}
-	q.allAway.Add(1)
-	q.unackedBytes += uint64(bytes)
-	q.aside.unacked++
+	o.result.Done++
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/filter"
+	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
@@ -27,6 +28,10 @@ var (
 	ErrInUse    = errors.New("queue in use")
 	ErrNotEmpty = errors.New("queue not empty")
 )
+
+// ErrFilterWithGroups refuses a consumer filter on a queue with message groups. A message that no filter selects
+// would block the later messages of its key.
+var ErrFilterWithGroups = errors.New("x-filter cannot be used on a queue with message groups")
 
 // EdgeID is one process of a node that AMQP clients are connected to.
 type EdgeID struct {
@@ -84,10 +89,7 @@ type Delivery struct {
 // Cost is what the delivery takes of its subscription's byte credit: body, properties,
 // extensions, and a little for what surrounds them. Leader, edge and channel
 // must count alike, or credit leaks.
-func (d *Delivery) Cost() int64 {
-	const surroundings = 64
-	return int64(d.Message.PayloadSize()) + surroundings
-}
+func (d *Delivery) Cost() int64 { return dispatch.Cost(&d.Message) }
 
 // Span names deliveries: of the messages First to Last, those that went out with this Delivery.Returned. Each logged
 // return raises a message's count, so a return that has had its effect is not taken for one of a later delivery, by
@@ -96,57 +98,6 @@ type Span struct {
 	First, Last uint64
 	Returned    uint32
 }
-
-// Answer is the outcome of a delivery.
-type Answer uint8
-
-const (
-	Ack     Answer = iota + 1 // basic.ack
-	Reject                    // basic.reject or basic.nack without requeue
-	Requeue                   // basic.nack with requeue, or basic.recover: returned
-	Fail                      // basic.reject with requeue: returned, and counted against the delivery limit
-	Unseen                    // never reached a client: back to its place, not counted as a return
-)
-
-// fate is what becomes of a message in the log.
-type fate uint8
-
-const (
-	acked fate = iota + 1
-	rejected
-	requeued
-	failed
-	interrupted
-	expired
-	dropped
-	skipped      // by a front end
-	deleted      // by an operator
-	moved        // by an operator
-	deadLettered // a dead letter is no longer pending
-)
-
-// fate is what an answer means; Unseen means nothing to the log.
-func (a Answer) fate() (f fate, ok bool) {
-	switch a {
-	case Ack:
-		return acked, true
-	case Reject:
-		return rejected, true
-	case Requeue:
-		return requeued, true
-	case Fail:
-		return failed, true
-	case Skip:
-		return skipped, true
-	case Interrupt:
-		return interrupted, true
-	default:
-		return 0, false
-	}
-}
-
-// returns tells whether the message is ready again.
-func (f fate) returns() bool { return f == requeued || f == failed || f == interrupted }
 
 // Log is where a group's batches go and its messages are read from: a Raft
 // group, or the memory of one node.

@@ -4,8 +4,12 @@ import (
 	"context"
 	"errors"
 
+	"github.com/warrenmq/warren/broker/leader/internal/schedule"
 	"github.com/warrenmq/warren/broker/queue"
 )
+
+// RestorePatience is how long the due messages of a partly restored queue wait for the restore to make progress.
+const RestorePatience = schedule.RestorePatience
 
 // RestoreStatus is what a restore needs to know about a queue before it loads messages.
 type RestoreStatus struct {

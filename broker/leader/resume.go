@@ -1,15 +1,14 @@
 package leader
 
 import (
-	"errors"
-	"slices"
-
-	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
+	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 )
 
-// gathers keeps what an edge says while it resumes, which is no more than it holds. All of it takes effect at once, so
+// buffers keeps what an edge says while it resumes, which is no more than it holds. All of it takes effect at once, so
 // that nothing is delivered, dropped or elected by half of it.
-func (at *attachment) gathers(r Request) bool {
+func (at *attachment) buffers(r Request) bool {
 	_, begins := r.(Resume)
 	if _, ends := r.(Resumed); ends || (!begins && at.resuming == nil) {
 		return false
@@ -28,109 +27,88 @@ func (e *Engine) resume(at *attachment, r Resume) {
 		return
 	}
 	if r.Consumer.Browse {
-		e.resumeBrowser(at, q, r, old)
+		at.resumeBrowser(q, r, old)
 		return
 	}
-	s := &sub{id: r.Sub, at: at, q: q, consumer: r.Consumer, messages: r.Consumer.Messages, bytes: r.Consumer.Bytes, active: !r.Cancelled}
-	rivals := q.rivals(s, old)
-	err := errors.Join(e.begin(s), e.openView(s, old))
+	var previous *dispatch.Consumer
+	if old != nil {
+		previous = &old.Consumer
+	}
+	s := newSub(at, r.Sub, q, r.Consumer, !r.Cancelled)
+	rivals := q.dispatch.Rivals(&s.Consumer, previous)
+	err := q.dispatch.Open(&s.Consumer, previous)
 	if len(rivals) > 0 && e.serving { // it came too late: another has its place
 		err = ErrExclusive
 	}
 	if err != nil {
 		if old != nil {
-			e.release(old)
+			old.release()
 		}
 		at.out.Send(Cancelled{Sub: r.Sub, Err: err})
 		return
 	}
 	at.subs[r.Sub] = s
-	q.had = q.had || !r.Get
-	q.add(s)
+	q.hadConsumer = q.hadConsumer || !r.Get
+	q.dispatch.Add(&s.Consumer)
 	if old != nil {
-		e.transferUnacked(q, old, s, r.Held)
+		s.replace(old, r.Held)
 	}
-	e.claim(s, r.Held)
-	e.resumeSingle(q, s, old, r.Active)
-	for _, o := range rivals {
-		if o.fresh {
+	for _, span := range r.Held {
+		q.msgs.Claim(&s.Holder, tracker.Span(span))
+	}
+	q.UnackedChanged()
+	q.dispatch.ResumeSingle(&s.Consumer, previous, r.Active)
+	for _, c := range rivals {
+		if o := c.Sink.(*sub); o.fresh {
 			o.at.out.Send(Cancelled{Sub: o.id, Err: ErrExclusive})
 			delete(o.at.subs, o.id)
-			e.release(o)
+			o.release()
 		}
 	}
-	e.schedule(q)
-	if r.Cancelled && !r.Get && (old == nil || old.active) { // cancelled while the stream was down
-		e.abandoned(q)
-	}
-}
-
-// transferUnacked moves the unacknowledged messages that reached the edge from old to s, which replaces it. The
-// others become ready again.
-func (e *Engine) transferUnacked(q *queueRuntime, old, s *sub, arrived []Span) {
-	q.drop(old)
-	s.owner = old.owner
-	if q.sole == old && !s.active {
-		q.sole = nil
-	}
-	old.eachUnacked(arrived, func(seq uint64) {
-		h, _ := q.removeUnacked(old, seq)
-		h.s = s
-		q.addUnacked(seq, h)
-	})
-	for _, seq := range q.unackedBy(old) {
-		e.settleDelivery(q, old, seq, Unseen)
-	}
-}
-
-// claim notes what an edge's channels hold, as far as it is neither settled nor
-// returned and nobody else has got it meanwhile.
-func (e *Engine) claim(s *sub, named []Span) {
-	q := s.q
-	for _, span := range named {
-		for _, it := range e.live(q, []queue.Range{{First: span.First, Last: span.Last}}) {
-			if it.Returned > span.Returned || q.taken(it.Seq) { // it is less where a group has lost the end of its log
-				continue
-			}
-			if q.groups != nil && !e.claimKey(q, s, &it) {
-				continue
-			}
-			bytes := unknownBytes
-			if q.settings.MaxLengthBytes.Set {
-				bytes = e.size(it.Ref)
-			}
-			q.addUnacked(it.Seq, unackedMessage{s: s, bytes: bytes, returned: span.Returned, priority: it.Priority, claimed: true})
-		}
-	}
-	e.queueUnackedReport(q)
-}
-
-// noteLeaving enters all that is settled and not known to be applied among what is gone, which Engine.end spares most
-// messages: an edge that resumes names them still, and must not claim and settle them a second time.
-func (e *Engine) noteLeaving() {
-	for _, s := range append(slices.Concat(e.control.flights...), e.control.settles...) {
-		q := e.queues[s.queue]
-		if q == nil || s.fate == deadLettered {
-			continue
-		}
-		for _, r := range s.ranges {
-			for seq := r.First; seq <= r.Last; seq++ {
-				q.gone[seq] = s.fate.returns()
-			}
-		}
+	q.Schedule()
+	if r.Cancelled && !r.Get && (old == nil || old.Active) { // cancelled while the stream was down
+		q.abandoned()
 	}
 }
 
 // resumed ends an edge's Resumes: what it did not take up is gone.
 func (e *Engine) resumed(at *attachment) {
-	e.noteLeaving()
+	// The edge still lists the messages whose settlement is in flight. It must not claim and settle them again.
+	for _, s := range e.control.Uncommitted() {
+		if q := e.queues[s.Queue]; q != nil {
+			q.msgs.IndexSettlement(&s)
+		}
+	}
 	for _, r := range at.resuming {
 		e.do(at, r)
 	}
 	at.resuming = nil
 	for _, s := range at.before {
-		e.release(s)
+		s.release()
 	}
 	at.before = nil
 	e.arrived(at.edge)
+}
+
+// resumeBrowser replaces old, which may be nil. A cancelled browser holds nothing, so it needs no subscription.
+func (at *attachment) resumeBrowser(q *queueRuntime, r Resume, old *sub) {
+	if old != nil {
+		old.release()
+	}
+	if r.Cancelled {
+		return
+	}
+	if _, err := at.addBrowser(r.Sub, q, r.Consumer); err != nil {
+		at.out.Send(Cancelled{Sub: r.Sub, Err: err})
+	}
+}
+
+// replace takes over the unacknowledged messages of old that reached the edge. The others become ready again.
+func (s *sub) replace(old *sub, arrived []Span) {
+	msgs := s.q.msgs
+	s.q.dispatch.Remove(&old.Consumer, &s.Consumer)
+	for _, span := range arrived {
+		msgs.EachUnacked(&old.Holder, tracker.Span(span), func(seq uint64) { msgs.Transfer(&old.Holder, &s.Holder, seq) })
+	}
+	msgs.SettleAll(&old.Holder, control.Unseen)
 }

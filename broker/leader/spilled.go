@@ -1,6 +1,9 @@
 package leader
 
-import "github.com/warrenmq/warren/broker/queue"
+import (
+	"github.com/warrenmq/warren/broker/leader/internal/seqs"
+	"github.com/warrenmq/warren/broker/queue"
+)
 
 // spillingLog is a Log that keeps its messages in memory and moves the oldest ones to disk.
 type spillingLog interface {
@@ -10,8 +13,8 @@ type spillingLog interface {
 
 // spilled estimates how many messages of a transient queue are on disk. The caller holds the
 // state's lock.
-func (e *Engine) spilled(sq *queue.Queue) uint64 {
-	if l, ok := e.cfg.Log.(spillingLog); ok && l.SpilledThrough() > 0 {
+func (t *statistics) spilled(sq *queue.Queue) uint64 {
+	if l, ok := t.log.(spillingLog); ok && l.SpilledThrough() > 0 {
 		return sq.Messages() - sq.MessagesAfter(l.SpilledThrough())
 	}
 	return 0
@@ -27,7 +30,7 @@ func (f *Figures) Resident() Resident {
 		return Resident{f.Ready, f.Unacked, f.Bytes}
 	}
 	all := f.Ready + f.Unacked
-	resident := less(all, f.Spilled)
+	resident := seqs.Minus(all, f.Spilled)
 	ready := min(resident, f.Ready)
 	return Resident{ready, resident - ready, f.Bytes / max(all, 1) * resident}
 }

@@ -2,9 +2,6 @@ package leader
 
 import (
 	"context"
-	"math"
-	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
@@ -51,6 +48,15 @@ type Figures struct {
 	Details // for who asks about one queue alone
 }
 
+// GroupStats are the statistics of a queue with message groups.
+type GroupStats struct {
+	GroupKey  queue.GroupKey // "" if the queue has no groups
+	KeysOwned uint64         // keys of which a consumer holds messages
+	// KeyWaiting counts the ready messages that were passed over because their key was busy. The leader looks ahead
+	// only while a consumer has credit, so there may be more.
+	KeyWaiting uint64
+}
+
 // Oldest is when the oldest of all was published.
 func (f *Figures) Oldest() time.Time {
 	if f.OldestReady.IsZero() || (!f.OldestUnacked.IsZero() && f.OldestUnacked.Before(f.OldestReady)) {
@@ -93,131 +99,47 @@ type Column struct {
 	Unread []queue.ID // queues that HeadColumn did not have time to read
 }
 
-// Length is how many messages there are.
-type Length struct{ Ready, Unacked uint64 }
-
-// lengths holds the message counts of the group's queues as of the last update. An unchanged queue costs nothing
-// to update.
-type lengths struct {
-	known   bool                  // all queues have been counted once
-	touched map[queue.ID]struct{} // queues that changed since the last update
-	of      map[queue.ID]counted  // those that are not empty
-	vhosts  map[string]Length
-	settled atomic.Pointer[map[string]Length] // what Changed told last, while nothing has changed since
-
-	oldest  int64        // counted.oldest of the queue where it is the least, 0 when all are
-	eldest  queue.ID     // that queue
-	passed  bool         // its message has gone
-	waiting atomic.Int64 // oldest, as of the last update
+// statistics computes the statistics of an engine's queues.
+type statistics struct {
+	log     Log
+	queues  map[queue.ID]*queueRuntime // Engine.queues
+	lengths lengths
 }
 
-type counted struct {
-	Length
-	vhost  string
-	oldest int64 // when its first message was published, in ns since 1970; 0 for none, and for a stream, which keeps them
-}
-
-func (l *lengths) changed(id queue.ID) {
-	l.settled.Store(nil)
-	if l.touched == nil {
-		l.touched = make(map[queue.ID]struct{})
-	}
-	l.touched[id] = struct{}{}
-}
-
-// note takes over how long a queue is now. What exchanges keep in hidden queues is in none to
-// an operator.
-func (l *lengths) note(sq *queue.Queue, f *Figures) {
-	if s := sq.Settings(); s.Delays == "" && !strings.HasPrefix(s.Name, "amq.history.") {
-		now := counted{Length: Length{f.Ready, f.Unacked}, vhost: f.VHost}
-		if first, ok := sq.After(0); ok && !s.Stream {
-			now.oldest = first.At.UnixNano()
-		}
-		l.set(f.Queue, now)
-	}
-}
-
-// findOldest scans all non-empty queues, but only when the oldest message overall has been removed.
-func (l *lengths) findOldest() {
-	if l.passed {
-		l.passed, l.oldest, l.eldest = false, 0, 0
-		for id, c := range l.of {
-			l.age(id, c.oldest)
-		}
-	}
-	l.waiting.Store(l.oldest)
-}
-
-// age notes when the first message of a queue was published.
-func (l *lengths) age(id queue.ID, oldest int64) {
-	switch {
-	case oldest != 0 && (l.oldest == 0 || oldest < l.oldest):
-		l.oldest, l.eldest = oldest, id
-	case id == l.eldest && oldest != l.oldest:
-		l.passed = true
-	}
-}
-
-func (l *lengths) set(id queue.ID, now counted) {
-	before := l.of[id]
-	if before == now {
-		return
-	}
-	sum := l.vhosts[before.vhost]
-	sum.Ready -= before.Ready
-	sum.Unacked -= before.Unacked
-	l.vhosts[before.vhost] = sum
-	sum = l.vhosts[now.vhost]
-	sum.Ready += now.Ready
-	sum.Unacked += now.Unacked
-	l.vhosts[now.vhost] = sum
-	l.age(id, now.oldest)
-	if now.Length == (Length{}) {
-		delete(l.of, id)
-		return
-	}
-	l.of[id] = now
-}
-
-// statsOf returns the statistics of one queue. The caller holds the state's lock.
-func (e *Engine) statsOf(sq *queue.Queue) Figures {
+// of returns the statistics of one queue. The caller holds the state's lock.
+func (t *statistics) of(sq *queue.Queue) Figures {
 	f := Figures{
 		Queue: sq.ID(), VHost: sq.Settings().VHost,
 		Ready: sq.Messages(), DeadLetters: sq.PendingDeadLetters(), DeadBytes: sq.PendingDeadLetterBytes(), Bytes: sq.Bytes(), Published: sq.Published(),
-		Spilled: e.spilled(sq), Scheduled: sq.Scheduled(),
+		Spilled: t.spilled(sq), Scheduled: sq.Scheduled(),
 	}
 	f.Duplicates, f.DeduplicationIDs = sq.Duplicates(), sq.DeduplicationIDs()
 	f.RestoreIncomplete = sq.RestoreProgress().Backup != 0 && !sq.RestoreProgress().Complete
 	f.GroupKey = sq.Settings().GroupKey
-	q := e.queues[f.Queue]
+	q := t.queues[f.Queue]
 	if q == nil {
 		return f
 	}
-	f.Unacked = min(q.away(sq), f.Ready)
+	unacked, bytes, delayed := q.msgs.Usage(sq)
+	f.Unacked = min(unacked, f.Ready)
 	f.Ready -= f.Unacked
-	f.OutBytes = min(q.unackedBytes+q.leavingBytes, f.Bytes)
-	f.Consumers = q.consumers()
-	f.Delayed = min(uint64(len(q.retries.until)), f.Ready)
+	f.OutBytes = min(bytes, f.Bytes)
+	f.Consumers = q.dispatch.Consumers()
+	f.Delayed = min(delayed, f.Ready)
 	f.Starved = f.Consumers > 0 && f.Ready > f.Delayed
-	if q.groups != nil {
-		q.groups.count(&f.GroupStats, f.Ready)
-	}
-	if q.stream {
-		for _, s := range q.subs {
-			f.Unread = max(f.Unread, less(sq.NextSeq(), s.next))
-		}
-	}
+	d := q.dispatch.Stats(sq, f.Ready)
+	f.KeysOwned, f.KeyWaiting, f.Unread = d.KeysOwned, d.KeyWaiting, d.Unread
 	if q.events != nil {
 		f.Events = *q.events
 	}
 	return f
 }
 
-// oldest is like queueRuntime.oldest, but also works for a queue without runtime state. The caller holds the
+// oldest is like tracker.Queue.Oldest, but also works for a queue without runtime state. The caller holds the
 // state's lock.
-func (e *Engine) oldest(sq *queue.Queue, scanLimit int) (ready, unacked time.Time) {
-	if q := e.queues[sq.ID()]; q != nil {
-		return q.oldest(sq, scanLimit)
+func (t *statistics) oldest(sq *queue.Queue, scanLimit int) (ready, unacked time.Time) {
+	if q := t.queues[sq.ID()]; q != nil {
+		return q.msgs.Oldest(sq, scanLimit, q.dispatch.Traits().KeepsMessages)
 	}
 	if first, ok := sq.After(0); ok {
 		ready = first.At
@@ -231,45 +153,6 @@ const (
 	oldestScanLimit    = 4096
 	oldestScanLimitAll = 64
 )
-
-// oldest returns when the oldest ready and the oldest unacknowledged message were published. In a priority queue,
-// if no ready message is found within scanLimit messages, it uses the next one to be delivered. The caller holds
-// the state's lock.
-func (q *queueRuntime) oldest(sq *queue.Queue, scanLimit int) (ready, unacked time.Time) {
-	if it, ok := q.oldestUnacked(sq, scanLimit); ok {
-		unacked = it.At
-	}
-	if q.prioritized() || q.stream {
-		it, ok := sq.After(0)
-		for n := 0; ok && n < scanLimit; it, ok = sq.After(it.Seq) {
-			if !q.taken(it.Seq) {
-				return it.At, unacked
-			}
-			n++
-		}
-	}
-	if it, ok := q.item(sq); ok && !q.stream {
-		ready = it.At
-	}
-	return ready, unacked
-}
-
-// oldestUnacked finds the oldest unacknowledged message. If there are more than scanLimit of them, it scans only
-// the head of the queue.
-func (q *queueRuntime) oldestUnacked(sq *queue.Queue, scanLimit int) (it queue.Item, ok bool) {
-	if len(q.unacked) <= scanLimit {
-		first := uint64(math.MaxUint64)
-		for seq := range q.unacked {
-			first = min(first, seq)
-		}
-		return sq.Lookup(first)
-	}
-	it, ok = sq.After(0)
-	for n := 0; ok && n < scanLimit && !q.isUnacked(it.Seq); n++ {
-		it, ok = sq.After(it.Seq)
-	}
-	return it, ok && q.isUnacked(it.Seq)
-}
 
 // idle says whether there is nothing to tell of a queue.
 func (f *Figures) idle() bool {
@@ -288,10 +171,10 @@ func ledgerOf(s *queue.State, sq *queue.Queue) *queue.Ledger {
 func (e *Engine) All(ctx context.Context) ([]Figures, error) {
 	return inspect(ctx, e, nil, func(s *queue.State) (list []Figures) {
 		s.Each(func(sq *queue.Queue) {
-			f := e.statsOf(sq)
+			f := e.stats.of(sq)
 			f.Ledger = ledgerOf(s, sq)
 			if !f.idle() {
-				f.OldestReady, f.OldestUnacked = e.oldest(sq, oldestScanLimitAll)
+				f.OldestReady, f.OldestUnacked = e.stats.oldest(sq, oldestScanLimitAll)
 				list = append(list, f)
 			}
 		})
@@ -305,9 +188,9 @@ func (e *Engine) Values(ctx context.Context, ages bool, of func(*Figures) float6
 	return inspect(ctx, e, nil, func(s *queue.State) (list []Value) {
 		var f Figures // reused, because it escapes to the heap; of must not keep it
 		s.Each(func(sq *queue.Queue) {
-			f = e.statsOf(sq)
+			f = e.stats.of(sq)
 			if ages {
-				f.OldestReady, f.OldestUnacked = e.oldest(sq, oldestScanLimitAll)
+				f.OldestReady, f.OldestUnacked = e.stats.oldest(sq, oldestScanLimitAll)
 			}
 			if v := of(&f); v != 0 {
 				list = append(list, Value{sq.ID(), v})
@@ -323,11 +206,11 @@ func (e *Engine) These(ctx context.Context, ids []queue.ID) ([]Figures, error) {
 		list := make([]Figures, 0, len(ids))
 		for _, id := range ids {
 			if sq := s.Queue(id); sq != nil {
-				f := e.statsOf(sq)
+				f := e.stats.of(sq)
 				f.Ledger = ledgerOf(s, sq)
-				f.OldestReady, f.OldestUnacked = e.oldest(sq, oldestScanLimit)
+				f.OldestReady, f.OldestUnacked = e.stats.oldest(sq, oldestScanLimit)
 				if len(ids) == 1 {
-					f.Details = e.details(sq)
+					f.Details = e.stats.details(sq)
 				}
 				list = append(list, f)
 			}
@@ -343,19 +226,20 @@ func inspect[T any](ctx context.Context, e *Engine, exact []queue.ID, read func(
 	now := func() {
 		e.cfg.Log.Locked(func(s *queue.State) { found <- read(s) })
 	}
-	if !e.inbox.post(func() {
+	posted := e.loop.Post(func() {
 		if e.settling(exact) {
-			e.control.then = append(e.control.then, now)
+			e.control.afterCommit(now)
 			return
 		}
 		now()
-	}) {
+	})
+	if !posted {
 		return seen, ErrNotLeading
 	}
 	select {
 	case seen = <-found:
 		return seen, nil
-	case <-e.inbox.closed:
+	case <-e.loop.Done():
 		return seen, ErrNotLeading
 	case <-ctx.Done():
 		return seen, ctx.Err()
@@ -366,119 +250,9 @@ func inspect[T any](ctx context.Context, e *Engine, exact []queue.ID, read func(
 func (e *Engine) settling(ids []queue.ID) (cutting bool) {
 	for _, id := range ids {
 		if q := e.queues[id]; q != nil {
-			e.upToDate(q)
-			cutting = cutting || (q.limited() && q.leaving > 0)
+			q.upToDate()
+			cutting = cutting || (q.msgs.Limited() && q.msgs.Leaving())
 		}
 	}
 	return cutting
-}
-
-// Changed returns the statistics of the queues that changed since the last call, and the message counts of each
-// virtual host. The first call counts all queues and lists none, because there is nothing to compare with. Changed
-// does not wake an idle engine. The caller must not modify vhosts.
-func (e *Engine) Changed(ctx context.Context) (list []Figures, vhosts map[string]Length, err error) {
-	if settled := e.lengths.settled.Load(); settled != nil && !e.inbox.ended() {
-		return nil, *settled, nil
-	}
-	type changes struct {
-		list   []Figures
-		vhosts map[string]Length
-	}
-	seen, err := inspect(ctx, e, nil, func(s *queue.State) changes {
-		l := &e.lengths
-		c := changes{e.update(s), make(map[string]Length, len(l.vhosts))}
-		for vhost, sum := range l.vhosts {
-			if sum != (Length{}) {
-				c.vhosts[vhost] = sum
-			}
-		}
-		l.settled.Store(&c.vhosts)
-		return c
-	})
-	return seen.list, seen.vhosts, err
-}
-
-// update brings lengths up to date. The caller holds the state's lock.
-func (e *Engine) update(s *queue.State) (list []Figures) {
-	l := &e.lengths
-	defer l.findOldest()
-	if !l.known {
-		for id := range l.touched {
-			if q := e.queues[id]; q != nil {
-				q.statsDirty = false
-			}
-		}
-		l.touched = nil
-		l.known, l.of, l.vhosts = true, make(map[queue.ID]counted), make(map[string]Length)
-		s.Each(func(sq *queue.Queue) {
-			f := e.statsOf(sq)
-			l.note(sq, &f)
-		})
-		return nil
-	}
-	for id := range l.touched {
-		if q := e.queues[id]; q != nil {
-			q.statsDirty = false
-		}
-		sq := s.Queue(id)
-		before := l.of[id]
-		if sq == nil {
-			l.set(id, counted{vhost: before.vhost})
-			list = append(list, Figures{Queue: id, Gone: true})
-			continue
-		}
-		f := e.statsOf(sq)
-		f.Before = before.Length
-		l.note(sq, &f)
-		list = append(list, f)
-	}
-	l.touched = nil
-	return list
-}
-
-// countEvent counts what happened to a queue's messages.
-func (e *Engine) countEvent(q *queueRuntime, event stats.Event, n int) {
-	if q.events == nil {
-		q.events = new(stats.Tally)
-	}
-	q.events[event] += uint64(n)
-	e.markStatsDirty(q)
-}
-
-// markStatsDirty makes the next call of Changed report q.
-func (e *Engine) markStatsDirty(q *queueRuntime) {
-	if !q.statsDirty {
-		q.statsDirty = true
-		e.lengths.changed(q.id)
-	}
-}
-
-// countDeliveries counts what a consumer is sent.
-func (e *Engine) countDeliveries(s *sub, list []Delivery) {
-	event := stats.Deliver
-	if s.consumer.NoAck {
-		event = stats.DeliverNoAck
-	}
-	e.countEvent(s.q, event, len(list))
-	for i := range list {
-		if list[i].Redelivered {
-			s.q.events[stats.Redeliver]++
-		}
-	}
-}
-
-// countGet counts a basic.get.
-func (e *Engine) countGet(q *queueRuntime, noAck, ok, again bool) {
-	switch {
-	case !ok:
-		e.countEvent(q, stats.GetEmpty, 1)
-		return
-	case noAck:
-		e.countEvent(q, stats.GetNoAck, 1)
-	default:
-		e.countEvent(q, stats.Get, 1)
-	}
-	if again {
-		e.countEvent(q, stats.Redeliver, 1)
-	}
 }

@@ -1,137 +1,220 @@
 package leader
 
 import (
-	"slices"
+	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
+	"github.com/warrenmq/warren/broker/leader/internal/tracker"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
 )
 
-// sub is a subscription: a consumer of a queue, or the holder of what basic.get took.
+// sub is a subscription: a consumer, a browser, or the holder of the messages from basic.get. It is the dispatch.Sink
+// of its consumer, so every delivery passes through it on the way to the edge.
 type sub struct {
+	dispatch.Consumer
 	id       uint64
 	at       *attachment
 	q        *queueRuntime
-	consumer Consumer
-	messages int // message credit; meaningless when unlimited
-	bytes    int64
-	active   bool   // is a consumer; false: only holds
-	standby  bool   // another is the queue's single active consumer
-	fresh    bool   // subscribed during the takeover: an exclusive one may turn up
-	unacked  int    // how many entries of q.unacked belong to this subscription
-	deferred int    // deliveries that wait for a commit
-	next     uint64 // of a stream's consumer or a browser: the message that comes next
-
-	reader *reader // of a browser, or a stream's consumer with a filter
-
-	view     *filteredView // of a queue's consumer with a filter
-	owner    *keyOwner     // its keys, in a queue with message groups
-	withheld bool          // with message groups: a deferred delivery was taken back, so those behind it must be too
+	list     []Delivery // the next Deliveries event
+	deferred int        // the number of events with deliveries that wait for a commit
+	fresh    bool       // it subscribed during the takeover, so it must yield to a resumed exclusive consumer
 }
 
-// hasCredit is false while the edge is away: what it would get it would not see,
-// and a message for a no_ack consumer would be lost.
-func (s *sub) hasCredit() bool {
-	return s.active && !s.standby && s.at.attached && s.bytes > 0 && (s.messages > 0 || s.consumer.Messages < 0)
+func newSub(at *attachment, id uint64, q *queueRuntime, c Consumer, active bool) *sub {
+	s := &sub{id: id, at: at, q: q}
+	s.Consumer = dispatch.Consumer{
+		Holder: tracker.Holder{Tag: c.Tag, Edge: tracker.Edge(at.edge)}, Sink: s, Connected: &at.attached,
+		NoAck: c.NoAck, Exclusive: c.Exclusive, Browse: c.Browse, Priority: c.Priority, Since: c.Since,
+		Filter: c.Filter, StreamFilter: c.StreamFilter,
+		Counted: c.Messages >= 0, Messages: c.Messages, Bytes: c.Bytes, Active: active,
+	}
+	if c.Start.From != 0 {
+		s.Start = c.Start.position
+	}
+	return s
 }
 
-// eachUnacked calls f for each delivery in spans that s has not settled yet.
-func (s *sub) eachUnacked(spans []Span, f func(seq uint64)) {
-	for _, span := range spans {
-		visit := func(seq uint64) {
-			if h := s.q.unacked[seq]; h.s == s && h.returned == span.Returned {
-				f(seq)
-			}
+// position returns the sequence number at which a reader starts. The caller holds the state's lock.
+func (s Start) position(sq *queue.Queue) uint64 {
+	switch s.From {
+	case FromFirst:
+		return sq.First()
+	case FromLast:
+		return max(sq.First(), sq.NextSeq()-1)
+	case FromSeq:
+		return max(s.Seq, 1)
+	case FromTime:
+		return sq.Since(s.At)
+	}
+	return sq.NextSeq()
+}
+
+func deliveryOf(d *dispatch.Delivery) Delivery {
+	return Delivery{Seq: d.Seq, Redelivered: d.Redelivered, Returned: d.Returned, Failed: d.Failed, Message: d.Message}
+}
+
+func (s *sub) Append(d dispatch.Delivery, more int) {
+	if s.list == nil {
+		s.list = make([]Delivery, 0, 1+more)
+	}
+	s.list = append(s.list, deliveryOf(&d))
+}
+
+// Send checks the lease again, because reading the bodies may have been slow, or the process may have been paused.
+// A no-ack delivery needs no lease: it waits for a commit, which also proves leadership.
+func (s *sub) Send() bool {
+	list := s.list
+	s.list = nil
+	if len(list) == 0 {
+		return true
+	}
+	if !s.NoAck && !s.q.e.cfg.Log.Leased() {
+		s.withhold(list)
+		return false
+	}
+	s.count(list, stats.Deliver, stats.DeliverNoAck, s.NoAck)
+	s.deliver(Deliveries{Sub: s.id, List: list})
+	return true
+}
+
+func (s *sub) SendRead(position uint64) {
+	if len(s.list) > 0 {
+		if !s.Browse {
+			s.count(s.list, stats.Deliver, stats.DeliverNoAck, s.NoAck)
 		}
-		if span.Last-span.First < uint64(len(s.q.unacked)) {
-			for n := range span.Last - span.First + 1 {
-				visit(span.First + n)
-			}
-			continue
-		}
-		for _, seq := range s.q.unackedBy(s) { // the span is wider than the number of unacknowledged messages
-			if span.First <= seq && seq <= span.Last {
-				visit(seq)
-			}
+		s.at.out.Send(Deliveries{Sub: s.id, List: s.list})
+		s.list = nil
+	}
+	if position != 0 {
+		s.at.out.Send(Position{Sub: s.id, Next: position})
+	}
+}
+
+func (s *sub) SendGot(d dispatch.Delivery, noAck bool) bool {
+	if !noAck && !s.q.e.cfg.Log.Leased() {
+		s.takeBack(d.Seq)
+		return false
+	}
+	got := Got{Sub: s.id, OK: true, Delivery: deliveryOf(&d), Remaining: s.q.msgs.ReadyCount()}
+	s.count([]Delivery{got.Delivery}, stats.Get, stats.GetNoAck, noAck)
+	s.deliver(got)
+	return true
+}
+
+func (s *sub) SendEmpty() {
+	s.q.Count(stats.GetEmpty, 1)
+	s.at.out.Send(Got{Sub: s.id})
+}
+
+func (s *sub) SendActive(active bool) { s.at.out.Send(Active{Sub: s.id, Active: active}) }
+
+func (s *sub) CancelFiltered() {
+	s.q.e.cfg.Logger.Warn("consumer canceled: it has a filter, and its queue now has message groups",
+		"vhost", s.q.settings.VHost, "queue", s.q.settings.Name, "consumer", s.Tag)
+	s.sendCancelled(ErrFilterWithGroups)
+	delete(s.at.subs, s.id)
+	s.release()
+}
+
+// sendCancelled sends Cancelled after any deliveries that wait for a commit.
+func (s *sub) sendCancelled(err error) {
+	if event := (Cancelled{Sub: s.id, Err: err}); s.awaitsCommit() {
+		s.q.e.control.send(s.at, event)
+	} else {
+		s.at.out.Send(event)
+	}
+}
+
+// count adds deliveries to the queue's statistics.
+func (s *sub) count(list []Delivery, event, noAckEvent stats.Event, noAck bool) {
+	if noAck {
+		event = noAckEvent
+	}
+	s.q.Count(event, len(list))
+	for i := range list {
+		if list[i].Redelivered {
+			s.q.events[stats.Redeliver]++
 		}
 	}
 }
 
-// pick returns the consumer whose turn it is: of the highest priority that
-// has credit, round robin among equals. Nil when nobody has credit.
-func (q *queueRuntime) pick() *sub {
-	n := len(q.subs)
-	var best *sub
-	at := 0
-	for i := range n {
-		j := (q.turn + i) % n
-		s := q.subs[j]
-		if s.hasCredit() && (best == nil || s.consumer.Priority > best.consumer.Priority) {
-			best, at = s, j
-		}
-	}
-	q.picked = at
-	return best
+// awaitsCommit reports whether deliveries to s must wait for a commit. For a no-ack consumer, that is the commit of
+// the settlement, which makes delivery at most once. For a queue that reports its unacknowledged totals, it is the
+// commit of the report, which must precede later publishes. A delivery never overtakes one that is waiting.
+func (s *sub) awaitsCommit() bool {
+	return s.NoAck || s.q.msgs.ReportsUnacked() || s.deferred > 0 || s.q.dispatch.AwaitsCommit()
 }
 
-// pass gives the turn to the next: the one that pick returned has got a message.
-func (q *queueRuntime) pass() { q.turn = (q.picked + 1) % len(q.subs) }
-
-// wanted tells whether somebody has credit for messages.
-func (q *queueRuntime) wanted() bool {
-	return len(q.gets) > 0 || slices.ContainsFunc(q.subs, (*sub).hasCredit)
+// deliver sends an event with deliveries, now or after the next commit.
+func (s *sub) deliver(event Event) {
+	if !s.awaitsCommit() {
+		s.at.out.Send(event)
+		return
+	}
+	s.deferred++
+	c := &s.q.e.control
+	c.events = append(c.events, deferred{s.at, event, s})
 }
 
-func (q *queueRuntime) consumers() int {
-	n := 0
-	for _, s := range q.subs {
-		if s.active {
-			n++
-		}
+// sendDeferred sends deliveries whose commit has arrived. The commit may be old, for example after a pause of the
+// process, so deliveries that need an acknowledgement need the lease once more.
+func (s *sub) sendDeferred(event Event) {
+	withheld := s.Withheld
+	s.deferred--
+	s.Withheld = withheld && s.deferred > 0
+	if len(s.q.drains) > 0 {
+		s.q.Schedule()
 	}
-	return n
-}
-
-func (q *queueRuntime) exclusive() bool {
-	return slices.ContainsFunc(q.subs, func(s *sub) bool { return s.active && s.consumer.Exclusive })
-}
-
-// rivals are the consumers beside which s may not stand, other than old, whose place it takes.
-func (q *queueRuntime) rivals(s, old *sub) (list []*sub) {
-	for _, o := range q.subs {
-		if s.active && o.active && o != old && (o.consumer.Exclusive || s.consumer.Exclusive) {
-			list = append(list, o)
-		}
+	if !s.at.attached {
+		return
 	}
-	return list
-}
-
-// add puts s among the subscriptions, by age: one that is resumed may be older
-// than others that are there.
-func (q *queueRuntime) add(s *sub) {
-	at := len(q.subs)
-	for at > 0 && q.subs[at-1].consumer.Since.After(s.consumer.Since) {
-		at--
+	if s.NoAck || (!withheld && s.q.e.cfg.Log.Leased()) {
+		s.at.out.Send(event)
+		return
 	}
-	q.subs = slices.Insert(q.subs, at, s)
-	if s.view != nil {
-		q.filtered++
+	if s.at.subs[s.id] != s {
+		return // it was released, which requeued its messages
 	}
-	if at < q.turn {
-		q.turn++
+	switch event := event.(type) {
+	case Deliveries:
+		s.withhold(event.List)
+		s.Withheld = s.q.dispatch.Traits().StrictOrder && s.deferred > 0
+	case Got:
+		s.takeBack(event.Delivery.Seq)
+		s.q.dispatch.RetryGet(&s.Consumer)
 	}
 }
 
-// drop takes s off the queue, with what it waits for.
-func (q *queueRuntime) drop(s *sub) {
-	q.gets = slices.DeleteFunc(q.gets, func(g pendingGet) bool { return g.s == s })
-	if i := slices.Index(q.subs, s); i >= 0 {
-		q.subs = slices.Delete(q.subs, i, i+1)
-		if s.view != nil {
-			q.filtered--
-		}
-		if i < q.turn {
-			q.turn--
-		}
+// takeBack makes an unsent message ready again after the lease was lost. Another leader may have delivered it.
+func (s *sub) takeBack(seq uint64) {
+	s.q.msgs.Settle(&s.Holder, seq, control.Unseen)
+	s.q.ScheduleIn(leaseRetry)
+}
+
+// withhold takes back unsent deliveries and refunds their credit.
+func (s *sub) withhold(list []Delivery) {
+	for i := range list {
+		s.takeBack(list[i].Seq)
+		s.Refund(&list[i].Message)
 	}
-	if q.turn >= len(q.subs) {
-		q.turn = 0
+	s.q.msgs.Stalled = true
+}
+
+// deactivate ends the deliveries to s.
+func (s *sub) deactivate() {
+	if !s.Active {
+		return
 	}
+	s.q.dispatch.Cancel(&s.Consumer)
+	if !s.Browse && !s.q.Removed() {
+		s.q.Schedule()
+		s.q.abandoned()
+	}
+}
+
+// release ends s and requeues its unacknowledged messages through the log.
+func (s *sub) release() {
+	s.q.msgs.SettleAll(&s.Holder, control.Interrupted)
+	s.q.dispatch.Remove(&s.Consumer, nil)
+	s.deactivate()
 }

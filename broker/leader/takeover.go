@@ -3,21 +3,29 @@ package leader
 import (
 	"context"
 	"maps"
-	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/leader/internal/loop"
 	"github.com/warrenmq/warren/broker/queue"
 )
+
+// takeover is the state of the start of a term, during which the edges report their consumers and deliveries.
+type takeover struct {
+	serving     bool                // the takeover has ended
+	pending     map[EdgeID]bool     // the edges that must still resume; true once they have responded to Announce
+	waiting     []func()            // operations that are deferred until the takeover ends
+	lastAtStart map[queue.ID]uint64 // each queue's last sequence number at the start, if its mark was higher
+}
 
 // takeOver asks every edge what it holds, before anything is delivered:
 // messages that an earlier leader may have handed out must not go to another
 // consumer while the first one lives and can answer.
-func (e *Engine) takeOver(ctx context.Context, asking *sync.WaitGroup) {
-	e.takeUpBusy()
-	e.resumeTransactions(ctx, asking)
+func (e *Engine) takeOver(ctx context.Context) {
+	e.startBusyQueues()
+	e.txs.Start(ctx)
 	for _, edge := range e.cfg.Edges() {
 		e.pending[edge] = false
-		asking.Go(func() { e.announceTo(ctx, edge) })
+		e.loop.Go(func() { e.announceTo(ctx, edge) })
 	}
 	if len(e.pending) == 0 {
 		e.serving = true
@@ -33,36 +41,37 @@ const takeoverPoll = 50 * time.Millisecond
 // to be down, but not before the delivery lease from the previous leader has expired.
 func (e *Engine) limitTakeover() {
 	began := time.Now()
-	var check timerEvent
-	check.do = func() {
+	var check loop.Timer
+	check.Do = func() {
 		waited := time.Since(began)
 		for edge, responded := range e.pending {
 			down := waited >= leaseWait && !responded && e.edges[edge] == nil && e.cfg.NetworkStable()
 			if down || waited >= e.cfg.Grace {
-				e.logger.Warn("node did not report its unacknowledged messages to the new leader; those messages will be redelivered", "node", edge.Node, "waited", waited)
+				e.cfg.Logger.Warn("node did not report its unacknowledged messages to the new leader; those messages will be redelivered",
+					"node", edge.Node, "waited", waited)
 				e.arrived(edge)
 			} else if e.cfg.EdgeGone(edge) {
 				e.arrived(edge)
 			}
 		}
 		if len(e.pending) > 0 {
-			e.clock.at(&check, time.Now().Add(takeoverPoll))
+			e.loop.At(&check, time.Now().Add(takeoverPoll))
 		}
 	}
-	e.clock.at(&check, began.Add(takeoverPoll))
+	e.loop.At(&check, began.Add(takeoverPoll))
 }
 
-// takeUpBusy takes up the queues that may have something to do by themselves, and notes how far
+// startBusyQueues takes up the queues that may have something to do by themselves, and notes how far
 // the others were when this leader began: numbers that an earlier one has reserved beyond that
 // were of no message yet.
-func (e *Engine) takeUpBusy() {
+func (e *Engine) startBusyQueues() {
 	var list []*queueRuntime
 	e.cfg.Log.Locked(func(s *queue.State) {
 		for id := range s.Queues() {
 			sq := s.Queue(id)
-			e.watchSchedule(sq)
+			e.releaser.Watch(sq)
 			if last := sq.NextSeq() - 1; sq.Mark() > last {
-				e.before[id] = last
+				e.lastAtStart[id] = last
 			}
 			if e.queues[id] == nil && busy(sq) {
 				list = append(list, e.newRuntime(sq))
@@ -70,7 +79,7 @@ func (e *Engine) takeUpBusy() {
 		}
 	})
 	for _, q := range list {
-		e.takeUp(q)
+		q.start()
 	}
 }
 
@@ -78,7 +87,7 @@ func (e *Engine) announceTo(ctx context.Context, edge EdgeID) {
 	for ctx.Err() == nil {
 		attached, err := e.cfg.Announce(ctx, edge)
 		if err == nil && attached {
-			e.inbox.post(func() {
+			e.loop.Post(func() {
 				if _, waits := e.pending[edge]; waits {
 					e.pending[edge] = true
 				}
@@ -86,7 +95,7 @@ func (e *Engine) announceTo(ctx context.Context, edge EdgeID) {
 			return // it resumes by itself
 		}
 		if err == nil || e.cfg.EdgeGone(edge) {
-			e.inbox.post(func() { e.arrived(edge) })
+			e.loop.Post(func() { e.arrived(edge) })
 			return
 		}
 		select {
@@ -107,8 +116,8 @@ func (e *Engine) arrived(edge EdgeID) {
 	e.serving = true
 	for _, q := range e.queues {
 		q.used = time.Now()
-		e.schedule(q)
-		e.abandoned(q)
+		q.Schedule()
+		q.abandoned()
 	}
 	for _, f := range e.waiting {
 		f()

@@ -21,10 +21,16 @@ type Totals struct {
 func (e *Engine) Totals() Totals {
 	var t queue.Totals
 	e.cfg.Log.Locked(func(s *queue.State) { t = s.Totals() })
-	away := min(uint64(max(e.away.Load(), 0)), t.Messages)
+	away := min(uint64(max(e.trackerEnv.Away.Load(), 0)), t.Messages)
 	sum := Totals{Ready: t.Messages - away, Unacked: away, Bytes: t.Bytes, DeadLetters: t.DeadLetters, Scheduled: t.Scheduled}
-	if oldest := e.lengths.waiting.Load(); oldest != 0 {
+	if oldest := e.stats.lengths.waiting.Load(); oldest != 0 {
 		sum.Oldest = time.Unix(0, oldest)
 	}
 	return sum
+}
+
+// Usage returns the bytes that the group stores, for quotas. It does not wait for the engine.
+func (e *Engine) Usage() (u queue.Usage) {
+	e.cfg.Log.Locked(func(s *queue.State) { u = s.Usage() })
+	return u
 }

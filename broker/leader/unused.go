@@ -2,42 +2,52 @@ package leader
 
 import (
 	"context"
-	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/leader/internal/dispatch"
+	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 	"github.com/warrenmq/warren/broker/queue"
 )
+
+// abandoned tells of a queue that has lost its last consumer, as far as anybody knows.
+func (q *queueRuntime) abandoned() {
+	if !q.e.serving || !q.hadConsumer || q.dispatch.Consumers() > 0 || q.draining() {
+		return
+	}
+	q.used = time.Now()
+	q.e.cfg.Unused(q.id)
+}
 
 // expiredAgain is how long after Config.Expired an unused queue that is still
 // there is told of again: its deletion may have failed.
 const expiredAgain = 5 * time.Second
 
 // checkUnused calls Config.Expired for a queue that has been unused for its whole expiry period.
-func (e *Engine) checkUnused(q *queueRuntime) {
-	if !q.settings.Expires.Set || q.consumers() > 0 {
+func (q *queueRuntime) checkUnused() {
+	if !q.settings.Expires.Set || q.dispatch.Consumers() > 0 {
 		return
 	}
-	due := q.used.Add(milliseconds(q.settings.Expires))
+	due := q.used.Add(tracker.Milliseconds(q.settings.Expires))
 	if q.reported.After(q.used) {
 		due = q.reported.Add(expiredAgain)
 	}
 	if now := time.Now(); !now.Before(due) {
-		e.cfg.Expired(q.id)
+		q.e.cfg.Expired(q.id)
 		q.reported, due = now, now.Add(expiredAgain)
 	}
-	e.scheduleBy(q, due)
+	q.ScheduleBy(due)
 }
 
 // expired reports whether the queue has been unused for as long as its settings allow.
 func (q *queueRuntime) expired() bool {
-	return q.settings.Expires.Set && q.consumers() == 0 && time.Since(q.used) >= milliseconds(q.settings.Expires)
+	return q.settings.Expires.Set && q.dispatch.Consumers() == 0 && time.Since(q.used) >= tracker.Milliseconds(q.settings.Expires)
 }
 
 // SealExpired is Seal for a queue that Config.Expired has reported. It returns ErrInUse if the
 // queue was used since, so that either a declare or the expiry wins, never both.
 func (e *Engine) SealExpired(ctx context.Context, id queue.ID) error {
 	return e.call(ctx, func(done func(reply)) {
-		e.takenOver(func() {
+		e.afterTakeover(func() {
 			if q := e.runtimeOf(id); q != nil && !q.expired() {
 				done(reply{err: ErrInUse})
 				return
@@ -49,12 +59,12 @@ func (e *Engine) SealExpired(ctx context.Context, id queue.ID) error {
 
 // declared records a declare as use of the queue. For a queue that can expire, success promises
 // that the queue stays for its whole expiry period.
-func (e *Engine) declared(q *queueRuntime) error {
+func (q *queueRuntime) declared() error {
 	expires := q.settings.Expires.Set
 	switch {
-	case time.Now().Before(q.deletingUntil), expires && e.deleting(q):
+	case time.Now().Before(q.deletingUntil), expires && q.deleting():
 		return ErrDying
-	case expires && !e.cfg.Log.Leased(): // a newer leader would not know of this use
+	case expires && !q.e.cfg.Log.Leased(): // a newer leader would not know of this use
 		return ErrUnavailable
 	}
 	q.used = time.Now()
@@ -62,8 +72,8 @@ func (e *Engine) declared(q *queueRuntime) error {
 }
 
 // deleting reports whether the deletion of the queue has begun, under this leader or an earlier one.
-func (e *Engine) deleting(q *queueRuntime) (sealed bool) {
-	e.cfg.Log.Locked(func(s *queue.State) {
+func (q *queueRuntime) deleting() (sealed bool) {
+	q.e.cfg.Log.Locked(func(s *queue.State) {
 		sq := s.Queue(q.id)
 		sealed = sq != nil && sq.Sealed()
 	})
@@ -84,7 +94,7 @@ type Removal struct {
 // Removal reports whether the queue is about to be removed. It does not count as use.
 func (e *Engine) Removal(ctx context.Context, id queue.ID) (Removal, error) {
 	r := e.call(ctx, func(done func(reply)) {
-		e.takenOver(func() {
+		e.afterTakeover(func() {
 			if e.cfg.Stopping != nil && e.cfg.Stopping() {
 				done(reply{removal: Removal{Pending: true}})
 				return
@@ -94,9 +104,9 @@ func (e *Engine) Removal(ctx context.Context, id queue.ID) (Removal, error) {
 				done(reply{err: ErrNoQueue})
 				return
 			}
-			removal := Removal{Pending: e.deleting(q), Abandoned: q.had}
-			if i := slices.IndexFunc(q.subs, func(s *sub) bool { return s.active && s.at.attached }); i >= 0 {
-				removal.Abandoned, removal.Consumer = false, q.subs[i].at.edge
+			removal := Removal{Pending: q.deleting(), Abandoned: q.hadConsumer}
+			if c := q.dispatch.Find((*dispatch.Consumer).Attached); c != nil {
+				removal.Abandoned, removal.Consumer = false, EdgeID(c.Edge)
 			}
 			done(reply{removal: removal})
 		})

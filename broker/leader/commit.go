@@ -1,0 +1,153 @@
+package leader
+
+import (
+	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// controlFlights is how many control batches may be in flight at once. At that limit, new commands accumulate in
+// the next batch.
+const controlFlights = 2
+
+// pendingCommit is the next control batch, with the actions that wait for its commit.
+type pendingCommit struct {
+	control.Batch
+	acked    []*attachment // the edges with settlements in the batch
+	events   []deferred
+	then     []func()
+	toReport map[queue.ID]struct{} // queues whose unacknowledged totals must be reported to the log
+
+	withReasons bool // the group keeps ledgers, so commands may say why they remove messages
+}
+
+// deferred is an event that waits for a commit.
+type deferred struct {
+	at    *attachment
+	event Event
+	s     *sub // whose deliveries it has; nil: none
+}
+
+// send lets event follow the commit of this batch.
+func (c *pendingCommit) send(at *attachment, event Event) {
+	c.events = append(c.events, deferred{at: at, event: event})
+}
+
+// afterCommit runs f when this batch and all earlier ones are committed.
+func (c *pendingCommit) afterCommit(f func()) { c.then = append(c.then, f) }
+
+// flushControl proposes the collected batch, unless controlFlights batches are already in flight.
+func (e *Engine) flushControl() {
+	c := &e.control
+	if c.InFlight() >= controlFlights {
+		return
+	}
+	e.flushUnackedReports()
+	if c.Empty() {
+		if c.InFlight() == 0 { // nothing to wait for
+			sendDeferred(c.events)
+			for _, at := range c.acked {
+				at.out.Send(Settled{Number: at.number})
+			}
+			then := c.then
+			c.events, c.acked, c.then = nil, c.acked[:0], nil
+			for _, f := range then {
+				f()
+			}
+			if !c.Empty() { // they had something to ask
+				e.flushControl()
+			}
+		}
+		return
+	}
+	entry, acked, events, then := c.Take(), c.acked, c.events, c.then
+	c.acked, c.events, c.then = nil, nil, nil
+	if !c.withReasons {
+		e.cfg.Log.Locked(func(s *queue.State) { c.withReasons = s.KeepsLedgers() })
+	}
+	numbers := make([]uint64, len(acked))
+	for i, at := range acked {
+		numbers[i] = at.number
+	}
+	e.cfg.Log.Propose(queue.EncodeCommands(entry.Commands(c.withReasons)...), func(answers []queue.Answer, err error) {
+		e.loop.Post(func() {
+			c.Finish()
+			if err != nil {
+				// Whether it was committed is not known; the next leader learns from
+				// the edges what they hold and what they have answered.
+				e.loop.Fail(err)
+				return
+			}
+			modified, answers := answers[:len(entry.Modifies)], answers[len(entry.Modifies):]
+			e.committed(entry.Settlements, answers)
+			e.modified(entry.Modifies, modified)
+			for i, r := range entry.Requests {
+				if r.Done != nil {
+					r.Done(answers[len(entry.Settlements)+i])
+				}
+			}
+			sendDeferred(events)
+			for i, at := range acked {
+				at.out.Send(Settled{Number: numbers[i]})
+			}
+			for _, f := range then {
+				f()
+			}
+		})
+	})
+}
+
+// flushUnackedReports adds the changed unacknowledged totals to the control batch. They go last, so they exclude
+// the batch's settlements. The deliveries that they count are sent only after the commit, so a client that has
+// received a message cannot publish ahead of the report.
+func (e *Engine) flushUnackedReports() {
+	if !e.serving {
+		return
+	}
+	for id := range e.control.toReport {
+		if q := e.queues[id]; q != nil {
+			q.msgs.ReportUnacked()
+		}
+	}
+	clear(e.control.toReport)
+}
+
+// sendDeferred sends the events that waited for a commit to the edges that are still attached.
+func sendDeferred(events []deferred) {
+	for _, d := range events {
+		if d.s != nil {
+			d.s.sendDeferred(d.event)
+		} else if d.at.attached {
+			d.at.out.Send(d.event)
+		}
+	}
+}
+
+// committed takes note of settlements that are applied.
+func (e *Engine) committed(settles []control.Settlement, answers []queue.Answer) {
+	for i := range settles {
+		s := &settles[i]
+		q := e.queues[s.Queue]
+		if q == nil {
+			continue
+		}
+		if s.Fate == control.DeadLettered {
+			if !e.control.withReasons && e.cfg.Ledger != nil { // the state machine does not know the outcome
+				e.cfg.Ledger(&q.settings, s.Outcome, answers[i].Count)
+			}
+			if q.refresh() {
+				q.Schedule()
+			}
+			continue
+		}
+		q.msgs.Committed(s, answers[i].Count)
+		if q.draining() {
+			q.Schedule()
+		}
+		if s.Fate == control.Acked || (!q.settings.DeadLetters && q.settings.Delays == "") {
+			continue
+		}
+		if q.refresh() { // there may be new dead-lettered messages
+			q.Schedule()
+		}
+	}
+}

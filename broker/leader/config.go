@@ -1,0 +1,115 @@
+package leader
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+// Config is what an engine is made of.
+type Config struct {
+	Log Log
+	// Term is that of this leadership, 0 where there is never another.
+	Term uint64
+	// Edges lists the edges that may hold deliveries of this group from
+	// before: each is asked by Announce. Nil where there can be none.
+	Edges func() []EdgeID
+	// Announce tells an edge that this node now leads. attached says whether
+	// the edge will Resume subscriptions; an error means that it could not be asked.
+	Announce func(ctx context.Context, edge EdgeID) (attached bool, err error)
+	// EdgeGone tells whether an edge's process is known to have ended. A suspicion is not enough:
+	// its messages are requeued at once, without waiting for its delivery lease to expire.
+	EdgeGone func(EdgeID) bool
+	// NetworkStable reports that this node's connections have not been recovering from an outage, so an
+	// edge that does not respond is probably down. A takeover then waits for that edge only until its
+	// delivery lease has expired. Nil: it always waits for Grace.
+	NetworkStable func() bool
+	// Unused hears that a queue has lost its last consumer. It must not block.
+	Unused func(queue.ID)
+	// Expired hears that a queue was unused for as long as its settings allow, and
+	// hears it again while it stays so. It must not block.
+	Expired func(queue.ID)
+	// Stopping reports whether the queues are about to be lost because their process is stopping. Nil: they outlive it.
+	Stopping func() bool
+	// DeadLetter takes one dead letter to where s says. done is called once, from
+	// any goroutine: nil when it is safe in every target, or has none (then it is
+	// dropped); a Full when one does not take it; another error when it should be tried
+	// again. Before that it may hear of Silent targets, but for what an operator moves.
+	// It must not block. Nil: dead letters wait.
+	DeadLetter func(ctx context.Context, s queue.Settings, d Dead, done func(error))
+	// TxPeers reaches the other logs of a transaction. Nil: only its coordinator can end a transaction.
+	TxPeers TxPeers
+	// Underway limits the dead-lettered messages that all engines of a node have in flight, because their bodies are
+	// in memory. If it is nil, this engine has its own limit.
+	Underway *Underway
+	// CountReturns lets every return of a message count against its queue's delivery
+	// limit, as RabbitMQ did before 4.3, and not only those that failed.
+	// queue.Settings.Counting overrides it.
+	CountReturns bool
+	// VHosts count the messages that are written to disk and read from it. Nil where the log is in memory.
+	VHosts *stats.VHosts
+	// Filters counts the work of consumer filters. It may be nil.
+	Filters *stats.Filters
+	// Releases counts the scheduled messages that became due. It may be nil.
+	Releases *stats.Releases
+	// DroppedAnnotations counts the modifications whose annotations exceeded a limit. It may be nil.
+	DroppedAnnotations *atomic.Uint64
+	// Ledger is notified of the messages that are removed in this term: see queue.State.ObserveLedgers. It may be nil.
+	Ledger queue.LedgerObserver
+	// SettingsVerified is closed when the queues' settings are at least as new as the definitions were at the start of
+	// this term. Nil: they are.
+	SettingsVerified <-chan struct{}
+	// Grace bounds how long a live edge that cannot be reached is waited for
+	// before what it holds is delivered again. Default 5 s.
+	Grace  time.Duration
+	Logger *slog.Logger
+
+	Clock TimeSource // nil: the system clock
+}
+
+func (c Config) withDefaults() Config {
+	if c.Grace <= 0 {
+		c.Grace = 5 * time.Second
+	}
+	if c.Logger == nil {
+		c.Logger = slog.Default()
+	}
+	if c.Underway == nil {
+		c.Underway = new(Underway)
+	}
+	if c.Edges == nil {
+		c.Edges = func() []EdgeID { return nil }
+	}
+	if c.EdgeGone == nil {
+		c.EdgeGone = func(EdgeID) bool { return false }
+	}
+	if c.NetworkStable == nil {
+		c.NetworkStable = func() bool { return false }
+	}
+	if c.Unused == nil {
+		c.Unused = func(queue.ID) {}
+	}
+	if c.Expired == nil {
+		c.Expired = func(queue.ID) {}
+	}
+	return c
+}
+
+// TimeSource returns the cluster time. Use it for every time that is stored, or compared with a stored time.
+// Durations within one process are measured with package time. A nil TimeSource reads the system clock.
+type TimeSource func() time.Time
+
+// Now returns the cluster time.
+func (s TimeSource) Now() time.Time {
+	if s == nil {
+		return time.Now()
+	}
+	return s()
+}
+
+// Until returns the duration until the cluster time is t.
+func (s TimeSource) Until(t time.Time) time.Duration { return t.Sub(s.Now()) }

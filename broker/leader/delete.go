@@ -1,0 +1,167 @@
+package leader
+
+import (
+	"context"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader/internal/loop"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// lifecycle is the state that decides when a queue is deleted.
+type lifecycle struct {
+	hadConsumer   bool
+	used          time.Time // the last use, if the queue has no consumers
+	reported      time.Time // when Config.Expired was last called
+	sealing       bool      // a delete with if-unused is in progress, so new consumers are refused
+	deletingUntil time.Time // a deletion is expected by this time; until then, consumers and declares are refused
+	drainDeadline time.Time // when the deleted queue is removed at the latest; zero if it is not deleted
+}
+
+// draining reports whether the queue is deleted and only waits for its dead-lettered messages.
+func (l *lifecycle) draining() bool { return !l.drainDeadline.IsZero() }
+
+// Seal ends the queue's life: it refuses further publishes, if it is unused
+// and empty as far as that is asked for. It answers how many messages were
+// ready. What is left is to delete the definition and to Forget.
+func (e *Engine) Seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool) (uint64, error) {
+	r := e.call(ctx, func(done func(reply)) {
+		seal := func() { e.afterDeliveries(id, func() { e.seal(ctx, id, ifUnused, ifEmpty, done) }) }
+		switch {
+		case ifEmpty:
+			e.afterTakeover(func() { e.awaitForwarded(ctx, id, time.Now().Add(ifEmptyWait), seal) })
+		case ifUnused:
+			e.afterTakeover(seal)
+		default:
+			seal()
+		}
+	})
+	switch {
+	case r.err != nil:
+		return 0, r.err
+	case ifEmpty && r.answer.Count > 0:
+		return 0, ErrNotEmpty
+	}
+	return r.answer.Count, nil
+}
+
+// deletionTimeout is longer than it takes to delete the definition of a sealed queue. If the deletion fails, the
+// queue remains usable after this time.
+const deletionTimeout = 2 * time.Second
+
+func (e *Engine) seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool, done func(reply)) {
+	q := e.runtimeOf(id)
+	if q != nil {
+		q.upToDate()
+	}
+	switch {
+	case q == nil:
+		done(reply{err: ErrNoQueue})
+		return
+	case ifUnused && q.dispatch.Consumers() > 0:
+		done(reply{err: ErrInUse})
+		return
+	case ifEmpty && (q.msgs.ReadyCount() > 0 || q.forwarding()):
+		done(reply{err: ErrNotEmpty})
+		return
+	}
+	q.sealing = ifUnused // no consumer comes in between
+	if !ifEmpty {
+		q.deletingUntil = time.Now().Add(deletionTimeout)
+	}
+	// Whether it is empty is decided by the entry itself: publishes may be ahead of it.
+	e.control.Submit(queue.Seal{Queue: id, IfEmpty: ifEmpty, Held: q.msgs.UnackedRanges()}, func(a queue.Answer) {
+		q.sealing = false
+		q.deletingUntil = time.Now().Add(deletionTimeout)
+		if ctx.Err() != nil || (ifEmpty && a.Count > 0) { // nobody deletes it now
+			q.deletingUntil = time.Time{}
+		}
+		done(reply{answer: a})
+	})
+}
+
+// Unseal lets a sealed queue take publishes again.
+func (e *Engine) Unseal(ctx context.Context, id queue.ID) error {
+	return e.call(ctx, func(done func(reply)) {
+		e.control.Submit(queue.Unseal{Queue: id}, func(a queue.Answer) {
+			if q := e.queues[id]; q != nil {
+				q.deletingUntil = time.Time{}
+			}
+			done(reply{answer: a})
+		})
+	}).err
+}
+
+// A delete with if-empty waits this long for dead letters to reach their targets. A client that has just rejected a
+// queue's last message expects the queue to be empty.
+const (
+	ifEmptyWait = time.Second
+	ifEmptyPoll = 10 * time.Millisecond
+)
+
+// forwarding reports whether the queue may have messages that are on their way to other queues. Deleting it would
+// destroy those that do not arrive.
+func (q *queueRuntime) forwarding() bool {
+	return q.msgs.Moving() || q.deadLetters.Pending() > 0
+}
+
+// awaitForwarded runs f when the queue has no messages on their way to other queues, or at the deadline.
+func (e *Engine) awaitForwarded(ctx context.Context, id queue.ID, deadline time.Time, f func()) {
+	waits := false
+	if q := e.runtimeOf(id); q != nil {
+		q.upToDate()
+		waits = q.forwarding() || (q.msgs.Leaving() && q.settings.DeadLetters)
+	}
+	if !waits || ctx.Err() != nil || !time.Now().Before(deadline) {
+		f()
+		return
+	}
+	e.loop.At(&loop.Timer{Do: func() { e.awaitForwarded(ctx, id, deadline, f) }}, time.Now().Add(ifEmptyPoll))
+}
+
+// drainTimeout is how long a deleted queue waits for its dead-lettered messages to reach their targets.
+const drainTimeout = 30 * time.Second
+
+// Forget drops the queue and all its messages. If the queue has pending dead-lettered messages, its consumers are
+// canceled at once, and it is removed when those messages have reached their targets or after drainTimeout. Forget
+// does not wait for that.
+func (e *Engine) Forget(ctx context.Context, id queue.ID) error {
+	return e.call(ctx, func(done func(reply)) {
+		if e.beginDrain(id) {
+			done(reply{})
+			return
+		}
+		e.control.Submit(queue.Forget{Queue: id}, func(a queue.Answer) { done(reply{answer: a}) })
+	}).err
+}
+
+// beginDrain starts waiting for the dead-lettered messages of a deleted queue. It returns false if the queue has
+// none.
+func (e *Engine) beginDrain(id queue.ID) bool {
+	q := e.queues[id]
+	switch {
+	case q == nil || e.cfg.DeadLetter == nil:
+		return false
+	case q.deadLetters.Pending() == 0 && (!q.msgs.Leaving() || !q.settings.DeadLetters):
+		return false
+	case !q.draining():
+		q.drainDeadline = time.Now().Add(drainTimeout)
+		q.dismiss()
+		q.Schedule()
+	}
+	return true
+}
+
+// drainDeleted removes a deleted queue once its dead-lettered messages have reached their targets, or when
+// drainTimeout has passed.
+func (q *queueRuntime) drainDeleted() {
+	q.msgs.Stalled = false
+	q.forwardDeadLetters()
+	late := !time.Now().Before(q.drainDeadline)
+	if !late && (q.deadLetters.Pending() > 0 || q.msgs.Leaving()) {
+		q.ScheduleBy(q.drainDeadline)
+		return
+	}
+	q.drainDeadline = time.Now().Add(drainTimeout) // asked for once in a while
+	q.e.control.Submit(queue.Forget{Queue: q.id}, nil)
+}

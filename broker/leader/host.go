@@ -1,0 +1,68 @@
+package leader
+
+import (
+	"errors"
+	"time"
+
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+// These methods make queueRuntime the Host of its tracker, dispatcher and forwarder. See also mark.go.
+
+func (q *queueRuntime) Schedule()                  { q.e.dirty[q.id] = struct{}{} }
+func (q *queueRuntime) ScheduleIn(d time.Duration) { q.ScheduleBy(time.Now().Add(d)) }
+func (q *queueRuntime) ScheduleBy(at time.Time)    { q.e.loop.By(&q.timer, at) }
+func (q *queueRuntime) Serving() bool              { return q.e.serving }
+func (q *queueRuntime) Removed() bool              { return q.e.queues[q.id] != q }
+
+func (q *queueRuntime) MayDeliver() bool {
+	if q.e.resigning || q.msgs.Mark.Lowering() {
+		return false
+	}
+	return q.checkLease()
+}
+
+func (q *queueRuntime) UnackedChanged() {
+	if q.msgs.ReportsUnacked() {
+		q.e.control.toReport[q.id] = struct{}{}
+	}
+}
+
+func (q *queueRuntime) Count(event stats.Event, n int) {
+	if q.events == nil {
+		q.events = new(stats.Tally)
+	}
+	q.events[event] += uint64(n)
+	q.StatsChanged()
+}
+
+func (q *queueRuntime) StatsChanged() {
+	if !q.statsDirty {
+		q.statsDirty = true
+		q.e.stats.lengths.changed(q.id)
+	}
+}
+
+func (q *queueRuntime) CountRead() {
+	q.Count(stats.DiskRead, 1)
+	if vhosts := q.e.cfg.VHosts; vhosts != nil && q.settings.VHost != "" {
+		vhosts.Of(q.settings.VHost).Disk.Reads.Add(1)
+	}
+}
+
+// ErrAwaitsRepair is wrapped by an error of Log.Message if the message is corrupt and the log is trying to repair it.
+// Other messages remain readable.
+var ErrAwaitsRepair = errors.New("the message is waiting for a repair")
+
+// repairRetry is the pause before such a message is read again.
+const repairRetry = time.Second
+
+// Unreadable handles a failed read of the next message for a consumer. The message is never skipped, because
+// another replica may have it. Only its own queue waits for a repair. Any other error stops the engine.
+func (q *queueRuntime) Unreadable(seq uint64, err error) {
+	if errors.Is(err, ErrAwaitsRepair) {
+		q.ScheduleIn(repairRetry)
+		return
+	}
+	q.e.store.Fail(err, "queue", q.id, "seq", seq)
+}

@@ -1,0 +1,136 @@
+// Package control collects the commands that a leader appends to its log, so that many share one entry.
+// The engine's components add to the Batch. Only the engine proposes it.
+package control
+
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/broker/leader/internal/seqs"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Batch collects the next log entry, and remembers the settlements of the entries in flight.
+type Batch struct {
+	next            Entry
+	index           map[settleKey]int // positions in next.Settlements
+	annotationBytes int               // total size of the annotations in next.Modifies
+	flights         [][]Settlement    // oldest first
+}
+
+// Entry is the content of one log entry.
+type Entry struct {
+	Modifies    []queue.Modify
+	Settlements []Settlement // in the order of their first messages
+	Requests    []Request
+}
+
+// Request is a command with an optional callback for its result.
+type Request struct {
+	Command queue.Command
+	Done    func(queue.Answer)
+}
+
+type settleKey struct {
+	queue   queue.ID
+	fate    Fate
+	outcome queue.Counter
+}
+
+// Settle adds the outcome of one message.
+func (c *Batch) Settle(id queue.ID, f Fate, seq uint64, bytes int) {
+	c.add(settleKey{queue: id, fate: f}, seq, bytes)
+}
+
+// EndDeadLetter adds the outcome of one pending dead letter to the batch.
+func (c *Batch) EndDeadLetter(id queue.ID, number uint64, outcome queue.Counter) {
+	c.add(settleKey{id, DeadLettered, outcome}, number, 0)
+}
+
+func (c *Batch) add(key settleKey, seq uint64, bytes int) {
+	if c.index == nil {
+		c.index = make(map[settleKey]int)
+	}
+	i, ok := c.index[key]
+	if !ok {
+		i = len(c.next.Settlements)
+		c.next.Settlements = append(c.next.Settlements, Settlement{Queue: key.queue, Fate: key.fate, Outcome: key.outcome})
+		c.index[key] = i
+	}
+	s := &c.next.Settlements[i]
+	s.Count++
+	s.Bytes += uint64(max(bytes, 0))
+	s.unknown = s.unknown || bytes == UnknownBytes
+	s.Ranges = seqs.Append(s.Ranges, seq)
+}
+
+// Submit adds a command to the batch. done receives the result on the engine's goroutine. It is not called if the
+// leadership ends first.
+func (c *Batch) Submit(command queue.Command, done func(queue.Answer)) {
+	c.next.Requests = append(c.next.Requests, Request{command, done})
+}
+
+// Modify adds a modification. It returns false if it had to drop the annotations.
+func (c *Batch) Modify(m queue.Modify) bool {
+	// The second limit bounds the size of the log entry.
+	n := len(m.Annotations)
+	fits := n <= queue.MaxAnnotationBytes && c.annotationBytes+n <= 4*queue.MaxQueueAnnotationBytes
+	if !fits {
+		m.Annotations = nil
+	}
+	c.annotationBytes += len(m.Annotations)
+	c.next.Modifies = append(c.next.Modifies, m)
+	return fits
+}
+
+// Capture runs f and returns the settlements that it adds, which are then not proposed.
+func (c *Batch) Capture(f func()) []Settlement {
+	unproposed, index := c.next.Settlements, c.index
+	c.next.Settlements, c.index = nil, nil
+	f()
+	captured := c.next.Settlements
+	c.next.Settlements, c.index = unproposed, index
+	return captured
+}
+
+// Empty reports whether there is nothing to propose.
+func (c *Batch) Empty() bool { return len(c.next.Settlements) == 0 && len(c.next.Requests) == 0 }
+
+// Take empties the batch and returns its entry, which is in flight until Finish is called.
+func (c *Batch) Take() Entry {
+	entry := c.next
+	*c = Batch{flights: append(c.flights, entry.Settlements)}
+	return entry
+}
+
+// Finish records that the oldest entry in flight has a result.
+func (c *Batch) Finish() { c.flights = slices.Delete(c.flights, 0, 1) }
+
+// InFlight returns the number of entries in flight.
+func (c *Batch) InFlight() int { return len(c.flights) }
+
+// Proposed lists the settlements in flight.
+func (c *Batch) Proposed() []Settlement { return slices.Concat(c.flights...) }
+
+// Uncommitted lists the settlements in flight and those that are not proposed yet.
+func (c *Batch) Uncommitted() []Settlement { return append(c.Proposed(), c.next.Settlements...) }
+
+// Commands lists the modifications, then the settlements, and last the requests, so that they see the settlements.
+// With withReasons, the commands may say why they remove messages.
+func (e Entry) Commands(withReasons bool) []queue.Command {
+	cs := make([]queue.Command, 0, len(e.Modifies)+len(e.Settlements)+len(e.Requests))
+	for _, m := range e.Modifies {
+		cs = append(cs, m)
+	}
+	for i := range e.Settlements {
+		cs = append(cs, e.Settlements[i].command())
+	}
+	for _, a := range e.Requests {
+		cs = append(cs, a.Command)
+	}
+	if !withReasons {
+		for i := range cs {
+			cs[i] = queue.WithoutReason(cs[i])
+		}
+	}
+	return cs
+}

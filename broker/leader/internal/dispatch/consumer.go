@@ -1,0 +1,97 @@
+package dispatch
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/broker/filter"
+	"github.com/warrenmq/warren/broker/leader/internal/tracker"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Delivery is a leader.Delivery without the lease.
+type Delivery struct {
+	Seq              uint64
+	Redelivered      bool
+	Returned, Failed uint32
+	Message          queue.Message
+}
+
+// Cost returns the byte credit that a delivery of m uses.
+func Cost(m *queue.Message) int64 {
+	const overhead = 64
+	return int64(m.PayloadSize()) + overhead
+}
+
+// Sink is the engine's side of one Consumer. It turns decisions into events for the edge.
+type Sink interface {
+	// Append adds d to the next event. If d is the first, about more deliveries will follow.
+	Append(d Delivery, more int)
+	// Send sends that event. If the lease was lost, it takes the deliveries back and returns false.
+	Send() bool
+	// SendRead is Send for a reader, which needs no lease. It also sends the position, unless that is 0.
+	SendRead(position uint64)
+	// SendGot responds to basic.get with a message. If the lease was lost, it takes d back and returns false.
+	SendGot(d Delivery, noAck bool) bool
+	// SendEmpty responds to basic.get without a message.
+	SendEmpty()
+	// SendActive tells the consumer whether it is the single active one.
+	SendActive(active bool)
+	// CancelFiltered cancels and removes a consumer whose filter the queue no longer supports.
+	CancelFiltered()
+}
+
+// Consumer is a consumer, a browser, or the holder of the messages from basic.get.
+type Consumer struct {
+	tracker.Holder
+	Sink      Sink
+	Connected *bool // shared by the consumers of an edge
+
+	// These fields come from leader.Consumer.
+	NoAck, Exclusive, Browse bool
+	Priority                 int32
+	Since                    time.Time
+	Filter                   string
+	StreamFilter             *filter.Stream
+	Start                    func(*queue.Queue) uint64 // finds a reader's first position; nil if none was requested
+
+	Counted  bool  // the message credit applies
+	Messages int   // message credit
+	Bytes    int64 // byte credit
+	Active   bool  // false if it only holds messages
+	Withheld bool  // a deferred delivery was taken back, so those behind it must be too; see Traits.StrictOrder
+
+	standby bool  // another consumer is the single active one
+	inRound bool  // it is in Env.round
+	unsent  int   // the cost of the deliveries in the sink's next event
+	view    *view // set if it consumes from a queue with a filter
+	reader        // used by stream consumers and browsers
+}
+
+// Attached reports whether the consumer's edge is connected.
+func (c *Consumer) Attached() bool { return *c.Connected }
+
+// Standby reports whether another consumer is the single active one.
+func (c *Consumer) Standby() bool { return c.standby }
+
+// HasCredit reports whether c can take a message now. A detached consumer cannot: with no-ack, the message would be lost.
+func (c *Consumer) HasCredit() bool {
+	return c.Active && !c.standby && c.Attached() && c.Bytes > 0 && (c.Messages > 0 || !c.Counted)
+}
+
+// charge takes the credit for one delivery and returns its cost.
+func (c *Consumer) charge(m *queue.Message) int {
+	if c.Counted {
+		c.Messages--
+	}
+	cost := Cost(m)
+	c.Bytes -= cost
+	return int(cost)
+}
+
+// Refund returns the credit for a delivery that was not sent.
+func (c *Consumer) Refund(m *queue.Message) {
+	if c.Counted {
+		c.Messages++
+	}
+	c.Bytes += Cost(m)
+}

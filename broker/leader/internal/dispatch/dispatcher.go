@@ -1,0 +1,73 @@
+package dispatch
+
+import (
+	"github.com/warrenmq/warren/broker/leader/internal/tracker"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// dispatcher is one way of delivering messages. It owns the state that it needs beyond the tracker's.
+type dispatcher interface {
+	tracker.Observer
+	traits() Traits
+
+	// open prepares a consumer before it is added. old is the consumer that it resumes, or nil.
+	open(c, old *Consumer) error
+	// remove forgets a consumer. successor is the consumer that resumes it, or nil.
+	remove(c, successor *Consumer)
+
+	// serve makes one pass: it responds to the waiting gets, then delivers to the consumers that have credit.
+	serve()
+	// get takes one message for basic.get.
+	get(c *Consumer) (Delivery, outcome)
+	// backlog estimates how many more messages are available to c.
+	backlog(c *Consumer) uint64
+	// caughtUp reports whether the last pass gave c, which has message credit left, every message that it can have.
+	caughtUp(c *Consumer) bool
+	// awaitsCommit reports whether deliveries must wait for the commit of the control batch.
+	awaitsCommit() bool
+	// stats is called with the state locked. ready is the number of ready messages.
+	stats(sq *queue.Queue, ready uint64) Stats
+}
+
+// outcome is the result of looking for a message.
+type outcome uint8
+
+const (
+	found    outcome = iota
+	empty            // no message can be delivered now
+	tryAgain         // a later pass continues the search
+)
+
+// Traits are the properties of a dispatcher that the rest of the engine must respect.
+type Traits struct {
+	// KeepsMessages means that only retention removes messages. There are no gets, purges, TTLs or redeliveries.
+	KeepsMessages bool
+	// StrictOrder means that a delivery may depend on earlier ones. A settlement makes further messages available
+	// only when it is committed, and withholding one delivery withholds those behind it.
+	StrictOrder bool
+	// RefusesFilters means that consumers must not have a filter.
+	RefusesFilters bool
+
+	outOfOrder bool // it passes over ready messages; see scan.go
+}
+
+// Stats are the statistics that depend on the dispatcher. See leader.Figures.
+type Stats struct{ KeysOwned, KeyWaiting, Unread uint64 }
+
+// choose selects the dispatcher. It runs whenever the settings or the consumers change.
+func (q *Queue) choose() {
+	q.isStream = q.isStream || q.settings.Stream
+	switch {
+	case q.isStream:
+		q.dispatcher = stream{plain{q}}
+	case q.settings.GroupKey.Valid():
+		if g, ok := q.dispatcher.(*grouped); !ok || g.source != q.settings.GroupKey {
+			q.dispatcher = newGrouped(q)
+		}
+	case q.filters > 0:
+		q.dispatcher = filtered{plain{q}}
+	default:
+		q.dispatcher = plain{q}
+	}
+	q.msgs.Observe(q.dispatcher, q.Traits().outOfOrder)
+}

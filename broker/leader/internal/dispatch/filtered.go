@@ -1,0 +1,256 @@
+package dispatch
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/filter"
+	"github.com/warrenmq/warren/broker/leader/internal/seqs"
+	"github.com/warrenmq/warren/broker/leader/internal/tracker"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// filtered serves a queue in which some consumers have a filter. Its state is their views.
+type filtered struct{ plain }
+
+func (filtered) traits() Traits { return Traits{outOfOrder: true} }
+
+func (f filtered) backlog(c *Consumer) uint64 {
+	if c.view == nil {
+		return f.plain.backlog(c)
+	}
+	return seqs.Minus(f.q.msgs.Next(), c.view.cursor+1) + c.view.count
+}
+
+func (f filtered) caughtUp(c *Consumer) bool {
+	return f.plain.caughtUp(c) && (c.view == nil || !c.view.scanning)
+}
+
+// view is a filtered consumer's own position in a queue. Each message up to cursor is in pending, was not
+// selected, or was taken when the view reached it. A taken message is added to pending when it is ready again.
+type view struct {
+	filter *filter.Filter
+
+	cursor  uint64
+	pending seqs.Set // by tracker.Key: messages that are not evaluated yet
+	count   uint64   // of pending
+	ranked  bool     // pending is ordered by priority, and every message passes through it
+	horizon uint64   // if ranked: how far to look before choosing a message
+
+	// left for the current pass
+	budget scanBudget
+	work   int
+
+	scanning bool // the last pass ended before the consumer had seen every message
+}
+
+// openView gives a consumer with a filter its view. old is the subscription that c resumes, or nil.
+func (q *Queue) openView(c, old *Consumer) error {
+	if c.Filter == "" || !c.Active {
+		return nil
+	}
+	if old != nil && old.view != nil && old.Active {
+		c.view = old.view
+		return nil
+	}
+	f, err := filter.Load(c.Filter, nil, q.env.Now)
+	if err != nil {
+		return err
+	}
+	c.view = &view{filter: f, ranked: q.msgs.HasPriorities()}
+	return nil
+}
+
+// Ready shows a message that is ready again to the filtered consumers that have passed it.
+func (f filtered) Ready(seq uint64, priority uint8) {
+	q := f.q
+	for _, c := range q.consumers {
+		if v := c.view; v != nil && c.Active && seq <= v.cursor {
+			v.add(q.msgs.Order(seq, priority))
+		}
+	}
+}
+
+func (v *view) add(k tracker.Key) {
+	if v.pending.Add(uint64(k)) {
+		v.count++
+	}
+}
+
+// checkViews restarts the views whose order has changed, and those of consumers that have been without credit for so
+// long that most of their pending messages are gone.
+func (f filtered) checkViews() {
+	q := f.q
+	for _, c := range q.consumers {
+		v := c.view
+		if v == nil {
+			continue
+		}
+		bloated := v.count > tracker.SpareEntries && v.count-tracker.SpareEntries > 2*q.msgs.ReadyCount()
+		if bloated || v.ranked != q.msgs.HasPriorities() {
+			*v = view{filter: v.filter, ranked: q.msgs.HasPriorities()}
+		}
+	}
+}
+
+// serve lets consumers take turns as plain does. A consumer that finds nothing is left out for the rest of the pass.
+func (f filtered) serve() {
+	f.checkViews()
+	if !f.begin() {
+		return
+	}
+	q := f.q
+	q.msgs.TrimReady()
+	for turns := f.turns(); len(turns) > 0 && q.env.Loop.Err() == nil; {
+		priority, left := q.consumers[turns[0]].Priority, turns[:0]
+		for _, i := range turns {
+			c := q.consumers[i]
+			if c.Priority == priority {
+				d, ok := f.next(c)
+				if !ok {
+					continue
+				}
+				q.turn = (i + 1) % len(q.consumers)
+				if !q.enlist(c, &d) {
+					return
+				}
+			}
+			if c.HasCredit() {
+				left = append(left, i)
+			}
+		}
+		turns = left
+	}
+}
+
+// turns lists the indexes of the consumers that have credit, by priority and then in turn. It gives the filtered ones
+// equal parts of the pass, so that an expensive filter does not starve the others.
+func (f filtered) turns() []int {
+	q := f.q
+	turns := make([]int, 0, len(q.consumers))
+	for n := range q.consumers {
+		i := (q.turn + n) % len(q.consumers)
+		if c := q.consumers[i]; c.HasCredit() {
+			turns = append(turns, i)
+		}
+	}
+	for _, i := range turns {
+		if v, n := q.consumers[i].view, len(turns); v != nil {
+			v.budget, v.work = scanBudget{scanMessages/n + 1, scanBytes/n + 1}, filter.PassWork/n+1
+			if v.cursor >= v.horizon {
+				v.horizon = q.msgs.Next() - 1
+			}
+		}
+	}
+	slices.SortStableFunc(turns, func(a, b int) int { return cmp.Compare(q.consumers[b].Priority, q.consumers[a].Priority) })
+	return turns
+}
+
+func (f filtered) next(c *Consumer) (Delivery, bool) {
+	if c.view == nil {
+		d, result := f.get(c)
+		return d, result == found
+	}
+	return f.nextMatching(c)
+}
+
+// nextMatching delivers the next message that the filter of c selects. If the consumer's share of the pass ends first,
+// the queue gets another pass.
+func (f filtered) nextMatching(c *Consumer) (d Delivery, ok bool) {
+	q := f.q
+	v := c.view
+	v.scanning = false
+	evaluated, skipped := 0, 0
+	defer func() { q.countFiltered(evaluated, skipped) }()
+	for !v.budget.spent() && v.work > 0 {
+		if !f.sortView(v) {
+			break
+		}
+		it, exists, live := v.peek(q)
+		if !exists {
+			if v.ranked && v.cursor < q.msgs.Next()-1 {
+				break
+			}
+			return d, false
+		}
+		size := 0
+		if live && f.deliverable(&it) {
+			if !q.load(&it, &d.Message) {
+				return d, false
+			}
+			selected, work := v.filter.Match(&d.Message)
+			v.work -= work
+			evaluated++
+			if selected {
+				if !q.reserved(it.Seq) {
+					return d, false
+				}
+				v.pass(it.Seq)
+				q.deliverOutOfOrder(c, &it, &d)
+				return d, true
+			}
+			size = d.Message.PayloadSize()
+			skipped++
+		}
+		v.pass(it.Seq)
+		v.budget.skip(size)
+	}
+	v.scanning = true
+	q.continueScan()
+	return d, false
+}
+
+// sortView adds new messages to a ranked view, without reading them. It returns false if more are left.
+func (f filtered) sortView(v *view) bool {
+	q := f.q
+	if !v.ranked || v.cursor >= v.horizon {
+		return true
+	}
+	q.env.Store.With(q.id, func(sq *queue.Queue) {
+		for n := 0; n < 4*v.budget.messages; n++ {
+			it, ok := sq.After(v.cursor)
+			if !ok {
+				v.cursor = max(v.cursor, v.horizon)
+				return
+			}
+			v.cursor = it.Seq
+			if !q.msgs.Taken(it.Seq) {
+				v.add(q.msgs.Order(it.Seq, it.Priority))
+			}
+		}
+	})
+	return v.cursor >= v.horizon
+}
+
+// peek returns the next message of the view. live is false if it has left the queue.
+func (v *view) peek(q *Queue) (it queue.Item, exists, live bool) {
+	if !v.pending.Empty() {
+		it, live = q.env.Store.Lookup(q.id, tracker.Key(v.pending.First()).Seq())
+		return it, true, live
+	}
+	if !v.ranked {
+		it, exists = q.env.Store.After(q.id, v.cursor)
+	}
+	return it, exists, exists
+}
+
+// pass moves past the message that peek returned.
+func (v *view) pass(seq uint64) {
+	if v.pending.Empty() {
+		v.cursor = seq
+		return
+	}
+	v.pending.Take()
+	v.count--
+}
+
+// deliverable reports whether a message is ready. It delays or expires the message if that is due.
+func (f filtered) deliverable(it *queue.Item) bool {
+	if f.q.msgs.Taken(it.Seq) {
+		return false
+	}
+	if f.q.msgs.Postponed(it) {
+		return false
+	}
+	return !f.q.msgs.ExpireIfDue(it)
+}

@@ -1,0 +1,236 @@
+package dispatch
+
+import (
+	"container/heap"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader/internal/seqs"
+	"github.com/warrenmq/warren/broker/leader/internal/tracker"
+)
+
+// keyID identifies a message group. It is a hash of the key, so a long key costs no memory. If two keys collide,
+// they share an owner and an order, which is safe. A message without a key is a group of its own.
+type keyID = uint64
+
+// keyless is set in the ID of a message without a key. The other bits are its sequence number.
+const keyless keyID = 1 << 63
+
+// keyState is one message group. It exists only while a message of the key is held or parked.
+type keyState struct {
+	id     keyID
+	parked seqs.Set // scanned messages that no consumer holds; only the first may be delivered
+
+	// held counts the messages that are delivered and whose outcome is not committed. owner is nil if there are
+	// none. It is also nil if several consumers got them before the queue had groups: the key then waits for all.
+	held     int
+	owner    *keyOwner
+	since    time.Time // when the owner got the key
+	yielding bool      // the owner gets no more of it, so that it becomes free for another consumer
+
+	heap  *keyHeap    // where it waits for delivery; nil if it cannot be delivered now
+	index int         // in heap
+	order tracker.Key // of its first parked message, or lower until that message's priority has been looked up
+}
+
+// keyOwner is a subscription's share of the keys.
+type keyOwner struct {
+	consumer *Consumer // set by grouped.taker
+	keys     int
+	yielding int     // how many of its keys are yielding
+	ready    keyHeap // its keys that have parked messages
+	served   uint64  // when it last got a message, by keyTable.deliveries
+}
+
+// keyTable records which consumer owns each key, and which messages wait. It knows nothing of the log.
+type keyTable struct {
+	keys    map[keyID]*keyState
+	held    map[uint64]*keyState // by sequence number
+	awaited map[uint64]keyID     // by sequence number: first parked messages that are not ready, such as a delayed retry
+	free    keyHeap              // keys with parked messages and no owner
+	spare   []*keyState          // for reuse
+
+	busy, busyKeyless  int // keys with held messages, and how many of them are messages without a key
+	parked             int // messages
+	deliveries         uint64
+	keysPeak, heldPeak int
+}
+
+// spareKeys is how many unused keyStates a queue keeps.
+const spareKeys = 1024
+
+func newKeyTable() keyTable {
+	return keyTable{keys: make(map[keyID]*keyState), held: make(map[uint64]*keyState), awaited: make(map[uint64]keyID)}
+}
+
+// state returns the state of a key, and creates it if needed. The caller must then park or hold a message of it.
+func (t *keyTable) state(id keyID) *keyState {
+	k := t.keys[id]
+	if k != nil {
+		return k
+	}
+	if n := len(t.spare); n > 0 {
+		k, t.spare = t.spare[n-1], t.spare[:n-1]
+	} else {
+		k = new(keyState)
+	}
+	k.id, t.keys[id] = id, k
+	t.keysPeak = max(t.keysPeak, len(t.keys))
+	return k
+}
+
+// park makes seq wait for its turn.
+func (t *keyTable) park(k *keyState, seq uint64) {
+	if !k.parked.Add(seq) {
+		return
+	}
+	t.parked++
+	if k.parked.First() == seq {
+		t.place(k)
+	}
+}
+
+// unpark removes seq from the parked messages, if it is one of them. It may forget k.
+func (t *keyTable) unpark(k *keyState, seq uint64) {
+	if k.parked.Remove(seq) {
+		t.parked--
+	}
+	t.place(k)
+}
+
+// hold records that o has seq.
+func (t *keyTable) hold(k *keyState, seq uint64, o *keyOwner, now time.Time) {
+	switch {
+	case k.held == 0:
+		k.owner, k.since = o, now
+		o.keys++
+		t.countBusy(k, 1)
+	case k.owner != o:
+		k.disown()
+	}
+	k.held++
+	t.held[seq] = k
+	t.heldPeak = max(t.heldPeak, len(t.held))
+	t.deliveries++
+	o.served = t.deliveries
+	t.unpark(k, seq)
+}
+
+// release records that seq is neither held nor on its way back: it has left the queue, or is ready again.
+func (t *keyTable) release(seq uint64) {
+	if k := t.held[seq]; k != nil {
+		delete(t.held, seq)
+		t.held = seqs.Shrink(t.held, &t.heldPeak)
+		k.held--
+		if k.held == 0 {
+			k.disown()
+			t.countBusy(k, -1)
+			t.place(k)
+		}
+	}
+	if id, ok := t.awaited[seq]; ok {
+		delete(t.awaited, seq)
+		if k := t.keys[id]; k != nil {
+			t.place(k)
+		}
+	}
+}
+
+// await blocks k until its first parked message is released.
+func (t *keyTable) await(k *keyState, seq uint64) {
+	t.awaited[seq] = k.id
+	k.unlist()
+}
+
+// unparkAll forgets all parked messages.
+func (t *keyTable) unparkAll() {
+	t.parked = 0
+	clear(t.awaited)
+	for _, k := range t.keys {
+		k.parked = seqs.Set{}
+		t.place(k)
+	}
+}
+
+// place puts k into the heap that its state calls for, or forgets it.
+func (t *keyTable) place(k *keyState) {
+	k.unlist()
+	switch {
+	case k.parked.Empty():
+		if k.held == 0 {
+			t.forget(k)
+		}
+		return
+	case k.held == 0:
+		k.heap = &t.free
+	case k.owner != nil && !k.yielding:
+		k.heap = &k.owner.ready
+	default:
+		return
+	}
+	k.order = tracker.Key(k.parked.First())
+	heap.Push(k.heap, k)
+}
+
+func (t *keyTable) forget(k *keyState) {
+	delete(t.keys, k.id)
+	t.keys = seqs.Shrink(t.keys, &t.keysPeak)
+	if len(t.spare) < spareKeys {
+		t.spare = append(t.spare, k)
+	}
+}
+
+func (t *keyTable) countBusy(k *keyState, n int) {
+	t.busy += n
+	if k.id&keyless != 0 {
+		t.busyKeyless += n
+	}
+}
+
+// yield stops the deliveries of k to its owner.
+func (k *keyState) yield() {
+	k.yielding = true
+	k.owner.yielding++
+	k.unlist()
+}
+
+func (k *keyState) disown() {
+	if k.owner == nil {
+		return
+	}
+	k.owner.keys--
+	if k.yielding {
+		k.owner.yielding--
+	}
+	k.owner, k.yielding = nil, false
+}
+
+func (k *keyState) unlist() {
+	if k.heap != nil {
+		heap.Remove(k.heap, k.index)
+		k.heap = nil
+	}
+}
+
+// keyHeap orders keys by their first parked message. It implements heap.Interface.
+type keyHeap []*keyState
+
+func (h keyHeap) Len() int           { return len(h) }
+func (h keyHeap) Less(i, j int) bool { return h[i].order < h[j].order }
+
+func (h keyHeap) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].index, h[j].index = i, j
+}
+
+func (h *keyHeap) Push(x any) {
+	k := x.(*keyState)
+	k.index = len(*h)
+	*h = append(*h, k)
+}
+
+func (h *keyHeap) Pop() any {
+	last := len(*h) - 1
+	k := (*h)[last]
+	(*h)[last], *h = nil, (*h)[:last]
+	return k
+}

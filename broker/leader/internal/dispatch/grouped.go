@@ -1,0 +1,182 @@
+package dispatch
+
+import (
+	"hash/maphash"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/leader/internal/seqs"
+	"github.com/warrenmq/warren/broker/leader/internal/tracker"
+	"github.com/warrenmq/warren/broker/message"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// grouped serves a queue with message groups. Its state is not replicated: a new leader rebuilds the owners
+// from the messages that the edges resume, and scans the rest again.
+//
+// Every message up to cursor is held, parked under its key, or leaving the queue. A key's next delivery is always its
+// lowest parked message, and goes to the key's owner if there is one. A consumer owns a key until the outcomes of
+// all its deliveries are committed. If it lost the key earlier, a failover could lose its acknowledgement and bring
+// that message back after another consumer has processed a later one.
+type grouped struct {
+	plain
+	keyTable
+	owners  map[*tracker.Holder]*keyOwner
+	source  queue.GroupKey
+	seed    maphash.Seed
+	scratch []byte
+
+	cursor   uint64
+	horizon  uint64 // with priorities: how far to scan before choosing a message
+	dropping int    // expired and dropped messages that are not committed yet; see awaitsCommit
+	starving bool   // the last pass left a consumer with credit and nothing to get
+
+	// These fields are valid during one pass.
+	budget scanBudget
+	now    time.Time
+	takers []*keyOwner // the consumers that have credit
+	share  int         // the average number of keys per consumer
+}
+
+// newGrouped turns groups on, or changes their key, while consumers may hold messages.
+func newGrouped(q *Queue) *grouped {
+	g := &grouped{
+		plain: plain{q}, keyTable: newKeyTable(), owners: make(map[*tracker.Holder]*keyOwner),
+		source: q.settings.GroupKey, seed: maphash.MakeSeed(),
+	}
+	for _, it := range q.msgs.Delivered() {
+		if id, ok := g.readKey(&it); ok {
+			g.hold(g.state(id), it.Seq, g.owner(q.msgs.HolderOf(it.Seq)), time.Now())
+		}
+	}
+	return g
+}
+
+func (*grouped) traits() Traits {
+	return Traits{StrictOrder: true, RefusesFilters: true, outOfOrder: true}
+}
+
+// awaitsCommit holds deliveries back until the dropped and expired messages are committed. A failover could otherwise
+// bring them back after later messages of their key.
+func (g *grouped) awaitsCommit() bool { return g.dropping > 0 }
+
+func (g *grouped) caughtUp(c *Consumer) bool { return g.plain.caughtUp(c) && !g.q.scanLag.continues }
+
+func (g *grouped) backlog(*Consumer) uint64 {
+	return seqs.Minus(g.q.msgs.Next(), g.cursor+1) + uint64(len(g.free))
+}
+
+func (g *grouped) stats(_ *queue.Queue, ready uint64) Stats {
+	return Stats{KeysOwned: uint64(g.busy - g.busyKeyless), KeyWaiting: min(uint64(g.parked-len(g.free)), ready)}
+}
+
+func (g *grouped) owner(h *tracker.Holder) *keyOwner {
+	o := g.owners[h]
+	if o == nil {
+		o = new(keyOwner)
+		g.owners[h] = o
+	}
+	return o
+}
+
+// taker returns the owner through which c receives messages.
+func (g *grouped) taker(c *Consumer) *keyOwner {
+	o := g.owner(&c.Holder)
+	o.consumer = c
+	return o
+}
+
+func (g *grouped) remove(c, successor *Consumer) {
+	if successor != nil {
+		g.owners[&successor.Holder] = g.owner(&c.Holder)
+	}
+	delete(g.owners, &c.Holder)
+}
+
+func (g *grouped) keyOf(seq uint64, m *queue.Message) keyID {
+	name := message.AppendGroupKey(g.scratch[:0], g.source, m)
+	if len(name) == 0 {
+		return keyless | seq
+	}
+	if cap(name) <= 1024 {
+		g.scratch = name
+	}
+	return maphash.Bytes(g.seed, name) &^ keyless
+}
+
+// readKey reads a message to find its key.
+func (g *grouped) readKey(it *queue.Item) (keyID, bool) {
+	var m queue.Message
+	if !g.q.load(it, &m) {
+		return 0, false
+	}
+	return g.keyOf(it.Seq, &m), true
+}
+
+// Claiming gives a holder the key of a message that it resumes. It returns false if the takeover has ended and
+// another consumer has the key by now. The message then stays ready, and is redelivered in its turn.
+func (g *grouped) Claiming(by *tracker.Holder, it queue.Item) bool {
+	id, ok := g.readKey(&it)
+	if !ok {
+		return false
+	}
+	k := g.state(id)
+	if g.q.host.Serving() && k.held > 0 && k.owner != g.owner(by) {
+		return false
+	}
+	g.hold(k, it.Seq, g.owner(by), time.Now())
+	return true
+}
+
+// Returning parks a held message again. From now on it blocks the later messages of its key.
+func (g *grouped) Returning(seq uint64) {
+	if k := g.held[seq]; k != nil && seq <= g.cursor { // otherwise the scan will reach it
+		g.park(k, seq)
+	}
+}
+
+func (g *grouped) Released(seq uint64) { g.release(seq) }
+
+func (g *grouped) Ready(seq uint64, priority uint8) {
+	g.Returning(seq)
+	g.release(seq)
+	if g.q.filters > 0 { // they are not canceled yet, and stay if groups are turned off first
+		filtered{g.plain}.Ready(seq, priority)
+	}
+}
+
+// Discarding removes a ready message that expires or is dropped. Its key does not wait for the commit, because the
+// first message of a key may always be leaving while the queue is at its limit.
+func (g *grouped) Discarding(f control.Fate, it queue.Item) {
+	if f == control.Expired || f == control.Dropped {
+		g.dropping++
+	}
+	if it.Seq > g.cursor || g.parked == 0 {
+		return
+	}
+	if id, ok := g.readKey(&it); ok && g.keys[id] != nil {
+		g.unpark(g.keys[id], it.Seq)
+	}
+}
+
+// Committed releases the messages of a committed settlement.
+func (g *grouped) Committed(s *control.Settlement) {
+	if s.Fate == control.Expired || s.Fate == control.Dropped {
+		g.dropping = max(g.dropping-s.Count, 0) // some may be older than g
+	}
+	for _, r := range s.Ranges {
+		for seq := r.First; seq <= r.Last; seq++ {
+			g.release(seq)
+		}
+	}
+	if g.parked > 0 {
+		g.q.host.Schedule()
+	}
+}
+
+// Purged forgets the parked messages after a purge. The few that were published since are scanned again.
+func (g *grouped) Purged() {
+	g.unparkAll()
+	g.cursor, g.horizon = 0, 0
+	g.q.host.Schedule()
+}

@@ -1,0 +1,254 @@
+package dispatch
+
+import (
+	"container/heap"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+const (
+	// rankedKeys limits the free keys among which priorities are compared, because each of them costs memory.
+	rankedKeys = 1 << 16
+	// minKeyTenure is how long a consumer keeps a key before it can be made to yield it. A handover pauses the key
+	// until the owner's acknowledgements have gathered at its edge and are committed, so it must be rare.
+	minKeyTenure = 200 * time.Millisecond
+)
+
+func (g *grouped) serve() {
+	q := g.q
+	if q.filters > 0 {
+		g.cancelFiltered()
+	}
+	if !q.beginDelivery(false) { // a requeue in flight blocks only its own key
+		return
+	}
+	g.budget, g.now = scanBudget{scanMessages, scanBytes}, time.Now()
+	if g.cursor >= g.horizon {
+		g.horizon = q.msgs.Next() - 1
+	}
+	q.msgs.TrimReady()
+	if !q.serveGets() {
+		return
+	}
+	g.findTakers()
+	var d Delivery
+	for len(g.takers) > 0 {
+		o := g.next(g.takers, &d)
+		if o == nil {
+			break
+		}
+		if !q.enlist(o.consumer, &d) {
+			break
+		}
+		if !o.consumer.HasCredit() {
+			at := slices.Index(g.takers, o)
+			g.takers = slices.Delete(g.takers, at, at+1)
+		}
+	}
+	if !g.budget.spent() && !q.msgs.Stalled {
+		g.starving = len(g.takers) > 0
+	}
+	clear(g.takers)
+}
+
+// findTakers lists the consumers that have credit.
+func (g *grouped) findTakers() {
+	g.takers = g.takers[:0]
+	consumers := 0
+	for _, c := range g.q.consumers {
+		if c.Active && !c.standby {
+			consumers++
+		}
+		if c.HasCredit() && !c.Withheld {
+			g.takers = append(g.takers, g.taker(c))
+		}
+	}
+	g.share = g.busy / max(consumers, 1)
+}
+
+// cancelFiltered cancels the filtered consumers that subscribed before the queue had groups. A detached one is
+// canceled when it resumes, so its view must stay bounded until then.
+func (g *grouped) cancelFiltered() {
+	filtered{g.plain}.checkViews()
+	for _, c := range slices.Clone(g.q.consumers) {
+		if c.view != nil && c.Active && c.Attached() {
+			c.Sink.CancelFiltered()
+		}
+	}
+}
+
+func (g *grouped) get(c *Consumer) (d Delivery, _ outcome) {
+	to := g.next([]*keyOwner{g.taker(c)}, &d)
+	switch {
+	case to != nil:
+		return d, found
+	case g.budget.spent():
+		return d, tryAgain
+	}
+	return d, empty
+}
+
+// next delivers the first message that one of takers may have into d, and returns that consumer. It returns
+// nil if there is no such message, or if the pass must end before one is found.
+func (g *grouped) next(takers []*keyOwner, d *Delivery) *keyOwner {
+	q := g.q
+	for q.env.Loop.Err() == nil {
+		if g.budget.spent() {
+			q.continueScan()
+			return nil
+		}
+		if q.msgs.HasPriorities() && g.cursor < g.horizon && len(g.free) < rankedKeys {
+			g.scanNext(nil, nil, d)
+			continue
+		}
+		k, o, idlest := g.firstKey(takers)
+		switch {
+		case k != nil:
+			it, ok := g.firstParked(k)
+			if !ok {
+				continue
+			}
+			if g.mustYield(k, o, idlest) {
+				k.yield()
+				continue
+			}
+			if !q.reserved(it.Seq) {
+				return nil
+			}
+			if !q.load(&it, &d.Message) {
+				return nil
+			}
+			g.deliver(k, o, &it, d)
+			return o
+		case g.cursor >= q.msgs.Next()-1:
+			return nil
+		case q.msgs.HasPriorities():
+			g.horizon = q.msgs.Next() - 1
+		default:
+			if o := g.scanNext(takers, idlest, d); o != nil {
+				return o
+			}
+		}
+	}
+	return nil
+}
+
+// firstKey returns the key whose parked message comes first among those that takers may have, and the consumer to
+// get it. A free key goes to idlest: the consumer of the highest priority with the fewest keys, in turn among equals.
+func (g *grouped) firstKey(takers []*keyOwner) (k *keyState, to, idlest *keyOwner) {
+	idlest = takers[0]
+	for _, o := range takers {
+		if len(o.ready) > 0 && (k == nil || o.ready[0].order < k.order) {
+			k, to = o.ready[0], o
+		}
+		if o.idlerThan(idlest) {
+			idlest = o
+		}
+	}
+	if len(g.free) > 0 && (k == nil || g.free[0].order < k.order) {
+		k, to = g.free[0], idlest
+	}
+	return k, to, idlest
+}
+
+// firstParked returns the first parked message of k if it can be delivered. Otherwise it updates the position of k.
+func (g *grouped) firstParked(k *keyState) (queue.Item, bool) {
+	q, seq := g.q, k.parked.First()
+	it, live := q.env.Store.Lookup(q.id, seq)
+	switch {
+	case !live || q.msgs.Ending(seq):
+		g.unpark(k, seq)
+	case q.msgs.Taken(seq) || q.msgs.Postponed(&it):
+		g.await(k, seq)
+	case k.order != q.msgs.Order(seq, it.Priority):
+		k.order = q.msgs.Order(seq, it.Priority)
+		heap.Fix(k.heap, k.index)
+		return it, false
+	case !q.msgs.ExpireIfDue(&it):
+		return it, true
+	}
+	g.budget.skip(0)
+	return it, false
+}
+
+// scanNext reads the message after the cursor. If one of takers may have it at once, scanNext delivers it into d
+// and returns that consumer, so that the message is read only once. Otherwise it parks the message.
+func (g *grouped) scanNext(takers []*keyOwner, idlest *keyOwner, d *Delivery) *keyOwner {
+	q := g.q
+	it, ok := q.env.Store.After(q.id, g.cursor)
+	if !ok {
+		g.cursor = max(g.cursor, q.msgs.Next()-1)
+		return nil
+	}
+	taken := q.msgs.Taken(it.Seq) || q.msgs.Postponed(&it)
+	var skip bool
+	if taken {
+		skip = q.msgs.Ending(it.Seq) || (q.msgs.IsUnacked(it.Seq) && g.held[it.Seq] != nil)
+	} else {
+		skip = q.msgs.ExpireIfDue(&it)
+	}
+	g.cursor = it.Seq
+	if !skip {
+		skip = !q.load(&it, &d.Message)
+	}
+	if skip {
+		g.budget.skip(0)
+		return nil
+	}
+	k := g.state(g.keyOf(it.Seq, &d.Message))
+	if o := takerOf(k, takers, idlest); o != nil && !taken && q.msgs.Mark.Covers(it.Seq) {
+		if !g.mustYield(k, o, idlest) {
+			q.host.Reserve(it.Seq)
+			g.deliver(k, o, &it, d)
+			return o
+		}
+		k.yield()
+	}
+	g.park(k, it.Seq)
+	g.budget.skip(d.Message.PayloadSize())
+	return nil
+}
+
+// takerOf returns the one of takers that may have a new message of k now, or nil.
+func takerOf(k *keyState, takers []*keyOwner, idlest *keyOwner) *keyOwner {
+	switch {
+	case !k.parked.Empty() || k.yielding:
+		return nil
+	case k.held == 0:
+		return idlest
+	}
+	for _, o := range takers {
+		if o == k.owner {
+			return o
+		}
+	}
+	return nil
+}
+
+// mustYield reports whether the owner o must give k up because idlest has too little work. Without this, a
+// consumer would keep its keys for as long as they have a backlog, and new consumers would get none.
+func (g *grouped) mustYield(k *keyState, o, idlest *keyOwner) bool {
+	if !g.starving || k.held == 0 || idlest.consumer.Priority < o.consumer.Priority {
+		return false
+	}
+	kept := k.owner.keys - k.owner.yielding
+	return kept > g.share && kept >= idlest.keys+2 && g.now.Sub(k.since) >= minKeyTenure
+}
+
+func (g *grouped) deliver(k *keyState, o *keyOwner, it *queue.Item, d *Delivery) {
+	g.hold(k, it.Seq, o, g.now)
+	g.q.deliverOutOfOrder(o.consumer, it, d)
+}
+
+// idlerThan reports whether o should get a free key before other does.
+func (o *keyOwner) idlerThan(other *keyOwner) bool {
+	switch {
+	case o.consumer.Priority != other.consumer.Priority:
+		return o.consumer.Priority > other.consumer.Priority
+	case o.keys != other.keys:
+		return o.keys < other.keys
+	}
+	return o.served < other.served
+}

@@ -1,0 +1,141 @@
+package dispatch
+
+import "slices"
+
+// chunkBytes is the approximate size of one event with deliveries.
+const chunkBytes = 128 << 10
+
+// Serve makes one pass over the queue, and sends each consumer its deliveries in few large events.
+// It leaves the tracker stalled if a consumer must wait for messages that are ready.
+func (q *Queue) Serve() {
+	q.msgs.Stalled = false
+	if q.settings.Paused {
+		q.servePaused()
+		return
+	}
+	q.scanLag.beginPass()
+	q.dispatcher.serve()
+	for _, c := range q.env.round {
+		c.inRound, c.unsent = false, 0
+		c.Sink.Send()
+	}
+	clear(q.env.round)
+	q.env.round = q.env.round[:0]
+}
+
+// servePaused replaces the dispatcher while a queue is paused. Consumers get nothing, and basic.get finds the queue empty.
+// The queue does not count as stalled, so its messages expire and its length limits apply as if it had no consumers.
+func (q *Queue) servePaused() {
+	for _, g := range q.gets {
+		if g.c.Attached() { // a detached edge repeats its request when it is back
+			g.c.Sink.SendEmpty()
+		}
+	}
+	q.gets = nil
+}
+
+// beginDelivery reports whether messages are wanted and may be delivered. blocked is the dispatcher's own reason to wait.
+// If messages are wanted, the queue is stalled until serveGets succeeds.
+func (q *Queue) beginDelivery(blocked bool) bool {
+	if len(q.gets) == 0 && !slices.ContainsFunc(q.consumers, (*Consumer).HasCredit) {
+		return false
+	}
+	q.msgs.Stalled = true
+	return !blocked && q.host.MayDeliver()
+}
+
+// reserved reports whether the mark covers seq. If not, another pass follows when a new mark is committed.
+func (q *Queue) reserved(seq uint64) bool {
+	q.host.Reserve(seq)
+	if !q.msgs.Mark.Covers(seq) {
+		q.msgs.Stalled = true
+		return false
+	}
+	return true
+}
+
+// enlist charges c for d and adds d to its next event. It returns false if the lease was lost.
+func (q *Queue) enlist(c *Consumer, d *Delivery) bool {
+	if !c.inRound {
+		c.inRound = true
+		q.env.round = append(q.env.round, c)
+	}
+	size, more := c.charge(&d.Message), 0
+	if c.unsent == 0 {
+		more = q.expectedAfter(c, size)
+	}
+	c.Sink.Append(*d, more)
+	c.unsent += size
+	if c.unsent < chunkBytes {
+		return true
+	}
+	c.unsent = 0
+	return c.Sink.Send()
+}
+
+// expectedAfter estimates how many more deliveries will join the event that c gets next, if each costs size bytes.
+// The estimate only sizes the event's list.
+func (q *Queue) expectedAfter(c *Consumer, size int) int {
+	ready := q.dispatcher.backlog(c)
+	n := int(min(ready/uint64(len(q.consumers)), uint64(min(max(c.Bytes, 0), chunkBytes))/uint64(size)+1))
+	if c.Counted {
+		n = min(n, c.Messages)
+	}
+	return n
+}
+
+// pendingGet is a basic.get that waits for its response.
+type pendingGet struct {
+	c     *Consumer
+	noAck bool
+}
+
+// Get queues a basic.get for the next pass.
+func (q *Queue) Get(c *Consumer, noAck bool) { q.gets = append(q.gets, pendingGet{c, noAck}) }
+
+// RetryGet puts a basic.get whose response was withheld ahead of the others.
+func (q *Queue) RetryGet(c *Consumer) { q.gets = slices.Insert(q.gets, 0, pendingGet{c: c}) }
+
+// serveGets responds to the waiting gets. It returns false if they must keep waiting.
+func (q *Queue) serveGets() bool {
+	for ; len(q.gets) > 0; q.gets = q.gets[1:] {
+		g := q.gets[0]
+		if !g.c.Attached() {
+			continue // the edge repeats its request when it is back
+		}
+		d, result := q.dispatcher.get(g.c)
+		switch {
+		case result == tryAgain:
+			return false
+		case result == found:
+			if !g.c.Sink.SendGot(d, g.noAck) {
+				return false
+			}
+		case q.msgs.Mark.Raising() && q.msgs.ReadyCount() > 0:
+			return false // a message can be delivered as soon as the mark is committed
+		default:
+			g.c.Sink.SendEmpty()
+		}
+	}
+	q.msgs.Stalled = false
+	return true
+}
+
+// Exhausted reports whether the last pass gave c everything that it can have now.
+func (q *Queue) Exhausted(c *Consumer) bool {
+	switch {
+	case c.Counted && c.Messages <= 0, c.standby:
+		return true
+	case c.Browse:
+		return q.unread(c) == 0
+	}
+	return q.settings.Paused || q.dispatcher.caughtUp(c)
+}
+
+// Available returns an upper bound on the number of ready messages that c can still receive.
+func (q *Queue) Available(c *Consumer) uint64 {
+	if c.Browse || q.Traits().KeepsMessages {
+		return min(q.msgs.ReadyCount(), q.unread(c))
+	}
+	return q.msgs.ReadyCount()
+}

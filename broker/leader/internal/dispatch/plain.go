@@ -1,0 +1,85 @@
+package dispatch
+
+import (
+	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/leader/internal/tracker"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// plain delivers messages in queue order. The other dispatchers embed it for its defaults.
+type plain struct{ q *Queue }
+
+func (p plain) serve() {
+	if !p.begin() {
+		return
+	}
+	q := p.q
+	for i := p.pick(); i >= 0; i = p.pick() {
+		c := q.consumers[i]
+		d, result := p.get(c)
+		if result != found {
+			return
+		}
+		q.turn = (i + 1) % len(q.consumers)
+		if !q.enlist(c, &d) {
+			return
+		}
+	}
+}
+
+// begin starts a pass and serves the gets. It reports whether the consumers may be served.
+func (p plain) begin() bool {
+	if !p.q.beginDelivery(p.q.msgs.Returning()) { // later messages must not overtake a requeued one
+		return false
+	}
+	p.q.msgs.BeginPass()
+	return p.q.serveGets()
+}
+
+// pick returns the index of the next consumer, round robin within the highest priority that has credit, or -1.
+func (p plain) pick() int {
+	all, best := p.q.consumers, -1
+	for n := range all {
+		i := (p.q.turn + n) % len(all)
+		if all[i].HasCredit() && (best < 0 || all[i].Priority > all[best].Priority) {
+			best = i
+		}
+	}
+	return best
+}
+
+// get delivers the next ready message to c.
+func (p plain) get(c *Consumer) (Delivery, outcome) {
+	q := p.q
+	it, ok := q.msgs.TakeNext()
+	if !ok || !q.reserved(it.Seq) {
+		return Delivery{}, empty
+	}
+	m, fromDisk, err := q.env.Store.Message(&it)
+	if err != nil {
+		q.msgs.PutBack(it.Seq, it.Priority)
+		q.host.Unreadable(it.Seq, err)
+		return Delivery{}, tryAgain
+	}
+	if fromDisk {
+		q.host.CountRead()
+	}
+	redelivered := q.msgs.Deliver(&c.Holder, &it, len(m.Body), c.NoAck)
+	return Delivery{Seq: it.Seq, Redelivered: redelivered, Returned: it.Returned, Failed: it.Failed, Message: m}, found
+}
+
+func (p plain) open(c, old *Consumer) error { return p.q.openView(c, old) }
+func (p plain) backlog(*Consumer) uint64    { return p.q.msgs.Backlog() }
+func (p plain) caughtUp(c *Consumer) bool   { return c.Bytes > 0 && !p.q.msgs.Stalled }
+
+func (plain) traits() Traits                            { return Traits{} }
+func (plain) remove(_, _ *Consumer)                     {}
+func (plain) awaitsCommit() bool                        { return false }
+func (plain) stats(*queue.Queue, uint64) Stats          { return Stats{} }
+func (plain) Claiming(*tracker.Holder, queue.Item) bool { return true }
+func (plain) Returning(uint64)                          {}
+func (plain) Released(uint64)                           {}
+func (plain) Ready(uint64, uint8)                       {}
+func (plain) Discarding(control.Fate, queue.Item)       {}
+func (plain) Committed(*control.Settlement)             {}
+func (plain) Purged()                                   {}

@@ -1,0 +1,184 @@
+package dispatch
+
+import (
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader/internal/loop"
+	"github.com/warrenmq/warren/broker/leader/internal/store"
+	"github.com/warrenmq/warren/broker/leader/internal/tracker"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+// Env is shared by all queues of an engine.
+type Env struct {
+	Loop    *loop.Loop
+	Store   *store.Reader
+	Now     func() time.Time // the cluster time
+	Filters *stats.Filters   // may be nil
+
+	round []*Consumer // the consumers that have received deliveries in the current pass
+}
+
+// Host is the engine's side of one Queue.
+type Host interface {
+	// Serving reports whether the takeover has ended, so that all consumers are known.
+	Serving() bool
+	// MayDeliver reports whether the lease and the mark allow deliveries. If not, another pass follows when they may.
+	MayDeliver() bool
+	// Reserve raises the mark if seq is close to it or above it. Another pass follows the commit.
+	Reserve(seq uint64)
+	// Schedule requests another pass.
+	Schedule()
+	// Unreadable reports that the next message for a consumer cannot be read.
+	Unreadable(seq uint64, err error)
+	// CountRead counts a message that was read from disk.
+	CountRead()
+}
+
+// Queue delivers the messages of one queue to its consumers.
+type Queue struct {
+	env      *Env
+	host     Host
+	id       queue.ID
+	settings *queue.Settings
+	msgs     *tracker.Queue
+
+	dispatcher dispatcher
+	isStream   bool // never reset
+	filters    int  // the number of consumers with a view
+	scanLag    scanLag
+
+	consumers []*Consumer // oldest first
+	turn      int         // the index in consumers at which the round robin continues
+	sole      *Consumer   // the single active consumer
+	gets      []pendingGet
+
+	// Browsers are kept apart, so that they are not counted, elected or waited for.
+	browsers    []*Consumer
+	browserTurn int
+}
+
+// New returns a Queue without consumers. The caller keeps settings up to date, and must not hold the state's lock.
+func New(env *Env, host Host, id queue.ID, settings *queue.Settings, msgs *tracker.Queue) *Queue {
+	q := &Queue{env: env, host: host, id: id, settings: settings, msgs: msgs}
+	q.choose()
+	return q
+}
+
+// Reconfigure applies changed settings.
+func (q *Queue) Reconfigure() { q.choose() }
+
+// Traits describes the current dispatcher.
+func (q *Queue) Traits() Traits { return q.dispatcher.traits() }
+
+// AwaitsCommit reports whether deliveries must wait for the commit of the control batch.
+func (q *Queue) AwaitsCommit() bool { return q.dispatcher.awaitsCommit() }
+
+// Stats returns the dispatcher's statistics, given the number of ready messages. The caller holds the state's lock.
+func (q *Queue) Stats(sq *queue.Queue, ready uint64) Stats { return q.dispatcher.stats(sq, ready) }
+
+// Open prepares c for Subscribe or Add. old is the consumer that c resumes, or nil. It fails if c has an invalid filter.
+func (q *Queue) Open(c, old *Consumer) error {
+	if c.Browse {
+		return q.openReader(c)
+	}
+	if c.Start != nil {
+		q.isStream = true // a queue that a publish has created may not have its settings yet
+		q.choose()
+	}
+	return q.dispatcher.open(c, old)
+}
+
+// Add inserts a consumer by age. A resumed consumer may be older than the present ones.
+func (q *Queue) Add(c *Consumer) {
+	if c.Browse {
+		q.browsers = append(q.browsers, c)
+		return
+	}
+	at := len(q.consumers)
+	for at > 0 && q.consumers[at-1].Since.After(c.Since) {
+		at--
+	}
+	q.consumers = slices.Insert(q.consumers, at, c)
+	if c.view != nil {
+		q.filters++
+		q.choose()
+	}
+	if at < q.turn {
+		q.turn++
+	}
+}
+
+// Cancel ends the deliveries to c. It keeps its unacknowledged messages.
+func (q *Queue) Cancel(c *Consumer) {
+	c.Active = false
+	q.browsers = slices.DeleteFunc(q.browsers, func(o *Consumer) bool { return o == c })
+	if len(q.browsers) == 0 {
+		q.browsers, q.browserTurn = nil, 0
+	}
+}
+
+// Remove removes a consumer and its waiting gets. successor is the consumer that resumes it, or nil.
+func (q *Queue) Remove(c, successor *Consumer) {
+	q.dispatcher.remove(c, successor)
+	if q.sole == c && successor != nil && !successor.Active {
+		q.sole = nil
+	}
+	q.gets = slices.DeleteFunc(q.gets, func(g pendingGet) bool { return g.c == c })
+	if i := slices.Index(q.consumers, c); i >= 0 {
+		q.consumers = slices.Delete(q.consumers, i, i+1)
+		if c.view != nil {
+			q.filters--
+			q.choose()
+		}
+		if i < q.turn {
+			q.turn--
+		}
+	}
+	if q.turn >= len(q.consumers) {
+		q.turn = 0
+	}
+}
+
+// RemoveAll removes and returns the browsers and consumers of a deleted queue.
+func (q *Queue) RemoveAll() []*Consumer {
+	all := append(q.browsers, q.consumers...)
+	for _, c := range all {
+		c.Active = false
+	}
+	q.browsers, q.consumers, q.gets, q.sole = nil, nil, nil, nil
+	return all
+}
+
+// Consumers counts the active consumers.
+func (q *Queue) Consumers() int {
+	n := 0
+	for _, c := range q.consumers {
+		if c.Active {
+			n++
+		}
+	}
+	return n
+}
+
+// Find returns the oldest active consumer that matches, or nil.
+func (q *Queue) Find(match func(*Consumer) bool) *Consumer {
+	for _, c := range q.consumers {
+		if c.Active && match(c) {
+			return c
+		}
+	}
+	return nil
+}
+
+// Rivals lists the consumers that cannot coexist with c because one of the two is exclusive. It omits old, which c resumes.
+func (q *Queue) Rivals(c, old *Consumer) (list []*Consumer) {
+	for _, o := range q.consumers {
+		if c.Active && o.Active && o != old && (o.Exclusive || c.Exclusive) {
+			list = append(list, o)
+		}
+	}
+	return list
+}

@@ -1,0 +1,186 @@
+package dispatch
+
+import (
+	"github.com/warrenmq/warren/broker/filter"
+	"github.com/warrenmq/warren/broker/leader/internal/seqs"
+	"github.com/warrenmq/warren/broker/leader/internal/tracker"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// A reader is a subscription that is only a position: a stream's consumer, or a queue's browser. It holds nothing, so
+// there are no marks, settlements or requeues, and its edge tells the next leader where to continue. Reading needs no
+// lease, because every applied entry is committed.
+
+const (
+	// feedWork limits the work for one queue's readers in a pass, so that a reader that starts far back does not delay
+	// the group's other queues. A delivery counts with its size, and a skipped message with the cost of examining it.
+	feedWork = 256 << 10
+	// feedAtOnce bounds the messages that are looked up while the state is locked.
+	feedAtOnce = 64
+	// skippedBytesPerStep makes the body of a skipped message count as work, because it may have been read from disk.
+	skippedBytesPerStep = 4
+)
+
+// reader is the state of a reader.
+type reader struct {
+	next       uint64         // the sequence number to read next
+	filter     *filter.Filter // nil: all messages
+	unreported int            // the work spent on messages that the edge does not know to be skipped
+}
+
+// Position returns the sequence number that a reader gets next, or 0 for other consumers.
+func (r *reader) Position() uint64 { return r.next }
+
+// unread counts the sequence numbers from the position of c to the end of the queue.
+func (q *Queue) unread(c *Consumer) uint64 { return seqs.Minus(q.msgs.Next(), c.next) }
+
+// openReader compiles the filter of a reader and finds its first position.
+func (q *Queue) openReader(c *Consumer) (err error) {
+	if c.Filter != "" || c.StreamFilter != nil {
+		c.filter, err = filter.Load(c.Filter, c.StreamFilter, q.env.Now)
+		if err != nil {
+			return err
+		}
+	}
+	q.env.Store.With(q.id, func(sq *queue.Queue) {
+		c.next = sq.NextSeq()
+		if c.Start != nil {
+			c.next = c.Start(sq)
+		}
+	})
+	return nil
+}
+
+// ServeBrowsers makes one pass for the browsers. They are served even while the queue is paused.
+func (q *Queue) ServeBrowsers() { q.feed(q.browsers, &q.browserTurn) }
+
+// feed reads for readers in turn while they have credit, and schedules q again if work is left.
+func (q *Queue) feed(readers []*Consumer, turn *int) {
+	budget, unfinished := feedWork, false
+	for n := len(readers); n > 0 && budget > 0; n-- {
+		c := readers[*turn%len(readers)]
+		*turn = (*turn + 1) % len(readers)
+		work := q.read(c)
+		budget -= work
+		unfinished = unfinished || work >= chunkBytes
+	}
+	if unfinished || budget <= 0 {
+		q.host.Schedule()
+	}
+}
+
+// read sends c its next messages, and returns how much work that was.
+func (q *Queue) read(c *Consumer) (work int) {
+	if !c.HasCredit() || c.next >= q.msgs.Next() {
+		return 0
+	}
+	var ready tracker.ReadySet
+	if c.Browse {
+		ready = q.msgs.ReadySet()
+	}
+	var items [feedAtOnce]queue.Item
+	var next []queue.Item
+	evaluated, skipped := 0, 0
+	for work < chunkBytes && c.HasCredit() && c.next < q.msgs.Next() {
+		if len(next) == 0 {
+			next = q.itemsAt(c, items[:0])
+			if len(next) == 0 {
+				break
+			}
+		}
+		it := &next[0]
+		next = next[1:]
+		if c.Browse && q.msgs.IsReturning(it.Seq) {
+			break // the commit of the requeue schedules q again
+		}
+		if c.Browse && !ready.Has(it) {
+			work += c.skip(it, filter.MessageWork)
+			continue
+		}
+		d, ok, err := q.readItem(it)
+		if err != nil {
+			q.host.Unreadable(it.Seq, err)
+			break
+		}
+		c.next = it.Seq + 1
+		if !ok {
+			continue
+		}
+		if c.filter != nil {
+			selected, steps := c.filter.Match(&d.Message)
+			evaluated++
+			if !selected {
+				skipped++
+				work += c.skip(it, steps+len(d.Message.Body)/skippedBytesPerStep)
+				continue
+			}
+			work += steps
+		}
+		c.unreported = 0 // the delivery tells the edge the position
+		work += c.charge(&d.Message)
+		c.Sink.Append(d, 0)
+	}
+	q.countFiltered(evaluated, skipped)
+	c.sendRead()
+	return work
+}
+
+// skip moves c past a message that it does not get, and returns the work that it is given.
+func (c *Consumer) skip(it *queue.Item, work int) int {
+	c.next = it.Seq + 1
+	c.unreported += work
+	return work
+}
+
+// sendRead sends a reader its deliveries. After many skipped messages it also sends the position, so that the next
+// leader does not have to examine them again.
+func (c *Consumer) sendRead() {
+	var position uint64
+	if c.unreported >= filter.PassWork {
+		c.unreported, position = 0, c.next
+	}
+	c.Sink.SendRead(position)
+}
+
+// countFiltered counts the evaluations of consumer filters, and those among them that did not select the message.
+func (q *Queue) countFiltered(evaluated, skipped int) {
+	if evaluated == 0 || q.env.Filters == nil {
+		return
+	}
+	counters := &q.env.Filters.Queues
+	if q.Traits().KeepsMessages {
+		counters = &q.env.Filters.Streams
+	}
+	counters.Evaluated.Add(uint64(evaluated))
+	counters.Skipped.Add(uint64(skipped))
+}
+
+// itemsAt looks up what c reads next. If there is nothing, c moves to the end, unless it waits for a later position.
+func (q *Queue) itemsAt(c *Consumer, items []queue.Item) []queue.Item {
+	n := cap(items)
+	if c.Counted && c.filter == nil && !c.Browse { // it skips nothing
+		n = min(n, c.Messages)
+	}
+	q.env.Store.With(q.id, func(sq *queue.Queue) {
+		items = sq.List(items, c.next-1, n)
+		if len(items) == 0 {
+			c.next = max(c.next, sq.NextSeq())
+		}
+	})
+	return items
+}
+
+// readItem reads one message. ok is false if it was removed after it was looked up.
+func (q *Queue) readItem(it *queue.Item) (d Delivery, ok bool, err error) {
+	m, fromDisk, err := q.env.Store.Message(it)
+	if fromDisk {
+		q.host.CountRead()
+	}
+	if err == nil {
+		return Delivery{Seq: it.Seq, Redelivered: it.Returned > 0, Returned: it.Returned, Failed: it.Failed, Message: m}, true, nil
+	}
+	if _, live := q.env.Store.Lookup(q.id, it.Seq); !live {
+		return d, false, nil
+	}
+	return d, false, err
+}

@@ -1,0 +1,21 @@
+package dispatch
+
+import (
+	"github.com/warrenmq/warren/broker/leader/internal/seqs"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// stream treats every consumer as a reader.
+type stream struct{ plain }
+
+func (s stream) traits() Traits            { return Traits{KeepsMessages: true} }
+func (s stream) open(c, _ *Consumer) error { return s.q.openReader(c) }
+func (s stream) serve()                    { s.q.feed(s.q.consumers, &s.q.turn) }
+func (s stream) caughtUp(c *Consumer) bool { return s.q.unread(c) == 0 }
+
+func (s stream) stats(sq *queue.Queue, _ uint64) (st Stats) {
+	for _, c := range s.q.consumers {
+		st.Unread = max(st.Unread, seqs.Minus(sq.NextSeq(), c.next))
+	}
+	return st
+}

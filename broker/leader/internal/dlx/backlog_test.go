@@ -1,0 +1,73 @@
+package dlx
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Whatever is put into a line, in order or not, comes out in order, with those who have it.
+func TestALineKeepsItsOrder(t *testing.T) {
+	holders := [][]queue.ID{nil, {1}, {2}, {1, 2, 3}}
+	for seed := range uint64(5) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		var l backlog
+		var in [200_000]uint8 // 0: it is not in, else whose it is
+		least := 0
+		add := func(n int) {
+			if in[n] > 0 {
+				return
+			}
+			in[n] = uint8(1 + rng.IntN(len(holders)))
+			safe := slices.Clone(holders[in[n]-1])
+			slices.Reverse(safe)
+			l.add(uint64(n), safe)
+			least = min(least, n)
+		}
+		take := func() {
+			for in[least] == 0 {
+				least++
+			}
+			if got, safe := l.take(); got != uint64(least) || !slices.Equal(safe, holders[in[least]-1]) {
+				t.Fatalf("seed %d: %d comes, which %v have; want %d, %v", seed, got, safe, least, holders[in[least]-1])
+			}
+			in[least] = 0
+		}
+		for range 5 {
+			step := 1 + rng.IntN(30)*rng.IntN(2)
+			for n := rng.IntN(len(in)); n < len(in); n += step {
+				add(n)
+				if rng.IntN(20) == 0 {
+					add(rng.IntN(len(in)))
+				}
+			}
+			for range rng.IntN(70_000) {
+				if !l.empty() {
+					take()
+				}
+			}
+		}
+		for !l.empty() {
+			take()
+		}
+		if slices.Max(in[:]) > 0 || l.bytes != 0 || len(l.by) > 0 {
+			t.Fatalf("seed %d: of nothing %d bytes are left and %d parts", seed, l.bytes, len(l.by))
+		}
+	}
+}
+
+// The longest line takes little memory, whoever else's letters are in between.
+func TestALineIsSmall(t *testing.T) {
+	const n = 1 << 18
+	for step, most := range map[uint64]float64{1: 0.01, 2: 0.26, 15: 2, 100: 3} {
+		var l backlog
+		for i := range uint64(n) {
+			l.add(i*step, []queue.ID{1, 2})
+		}
+		if each := float64(l.bytes) / n; each > most {
+			t.Errorf("of each %d letters one: %.2f bytes for it", step, each)
+		}
+	}
+}

@@ -1,0 +1,56 @@
+package dlx
+
+import "sync"
+
+// blockedTargets is the set of targets that dead-lettered messages must skip. The router checks it just before it
+// publishes to a target. It also counts the messages that skipped each target. The target's retry queue must stay
+// until all of them have joined it. Otherwise, later messages would find the target unblocked and overtake them.
+type blockedTargets struct {
+	mu    sync.Mutex
+	count map[retryTarget]int // for each blocked target, the messages that skipped it and have no result yet
+}
+
+// block makes messages skip a target from now on.
+func (d *blockedTargets) block(to retryTarget) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.count == nil {
+		d.count = make(map[retryTarget]int)
+	}
+	d.count[to] = 0
+}
+
+// unblock ends the block. It returns false, and does nothing, while a message that skipped the target has no
+// result yet.
+func (d *blockedTargets) unblock(to retryTarget) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.count[to] > 0 {
+		return false
+	}
+	delete(d.count, to)
+	return true
+}
+
+// skip reports whether a message must skip a target, and counts the message if so.
+func (d *blockedTargets) skip(to retryTarget) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	n, blocked := d.count[to]
+	if blocked {
+		d.count[to] = n + 1
+	}
+	return blocked
+}
+
+// release records that a message which skipped these targets has its result.
+func (d *blockedTargets) release(left []retryTarget) {
+	if len(left) == 0 {
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, to := range left {
+		d.count[to]--
+	}
+}

@@ -1,0 +1,291 @@
+package dlx
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/leader/internal/loop"
+	"github.com/warrenmq/warren/broker/leader/internal/store"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+const (
+	// maxInFlight and MaxBytesInFlight limit the messages that one queue has in flight.
+	maxInFlight      = 256
+	MaxBytesInFlight = 1 << 20
+	// maxRetryQueueBytes limits the memory of one queue's retry queues. Below the limit, messages for other targets
+	// overtake those that wait for a full target. Above it, they wait too.
+	maxRetryQueueBytes = 32 << 20
+	// The shortest and longest delay before a failed dead-lettered message is retried.
+	minBackoff = 100 * time.Millisecond
+	maxBackoff = 5 * time.Second
+	// warnInterval is the minimum time between warnings about one queue's dead-lettering failures.
+	warnInterval = time.Minute
+)
+
+// Env is shared by all queues of an engine.
+type Env struct {
+	Loop   *loop.Loop
+	Store  *store.Reader
+	Batch  *control.Batch
+	Router Router
+}
+
+// Router sends messages to their targets.
+type Router interface {
+	// Route is leader.Config.DeadLetter.
+	Route(s *queue.Settings, m Message, done func(error))
+	// Classify interprets an error that Route has passed to done.
+	Classify(err error) Result
+	// Saturated reports whether the node has reached its limit of bytes in flight.
+	Saturated() bool
+}
+
+// Message has the fields of leader.Dead that a Forwarder sets.
+type Message struct {
+	Reason  queue.Reason
+	Died    time.Time
+	Message queue.Message
+	Safe    []queue.ID
+	Avoid   func(queue.ID) bool
+	Dropped func(queue.Counter)
+}
+
+// Result describes a failure that concerns particular targets. It is zero for any other result.
+type Result struct {
+	Full   bool // Target has rejected the message, and the queues in Safe have it
+	Target queue.ID
+	Safe   []queue.ID
+
+	Overdue bool // the queues in Silent have not responded yet, and another result will follow
+	Silent  []queue.ID
+}
+
+// Host is the engine's side of one Forwarder.
+type Host interface {
+	// Schedule and ScheduleBy request another call of Forward.
+	Schedule()
+	ScheduleBy(time.Time)
+	// Removed reports whether the queue has been removed.
+	Removed() bool
+}
+
+// Forwarder tracks the delivery of one queue's dead-lettered messages to their targets. The pending messages
+// are recorded in the log, so a new leader resends those whose arrival this leader has not committed.
+type Forwarder struct {
+	env      *Env
+	host     Host
+	id       queue.ID
+	settings *queue.Settings
+
+	pending     uint64 // number of pending messages in the state machine
+	after       uint64 // the highest number that was sent
+	inFlight    int    // sent and waiting for a result
+	bytes       int    // size of the messages in flight
+	failing     []*attempt
+	retryQueues map[retryTarget]*retryQueue // one for each full or unresponsive target
+	blocked     blockedTargets              // the targets that have a retry queue, which other messages skip
+	moving      map[uint64]struct{}         // messages that an operator is moving or dropping
+	warned      time.Time                   // when a failure was last logged
+	former      *queue.Settings             // from before the dead-letter exchange was removed; nil if it never was
+}
+
+// attempt is one dead-lettered message with its retry state.
+type attempt struct {
+	queue.DeadLetter
+	safe    []queue.ID    // targets that already have the message
+	skipped []retryTarget // blocked targets that the last send skipped
+	silent  []retryTarget // targets whose response is overdue
+	aside   bool          // sent, but no longer counted as in flight because a response is overdue
+	hops    uint8
+	outcome queue.Counter // if the last send succeeds
+	tries   int
+	due     time.Time
+}
+
+// New returns the Forwarder of a queue. The caller keeps settings up to date.
+func New(env *Env, host Host, id queue.ID, settings *queue.Settings) *Forwarder {
+	return &Forwarder{env: env, host: host, id: id, settings: settings}
+}
+
+// Sync catches up with the applied log entries. The caller holds the state's lock.
+func (f *Forwarder) Sync(sq *queue.Queue) { f.pending = sq.PendingDeadLetters() }
+
+// Pending returns the number of messages that had not reached their targets at the last Sync.
+func (f *Forwarder) Pending() uint64 { return f.pending }
+
+// Reconfigure applies changed settings.
+func (f *Forwarder) Reconfigure(before *queue.Settings) {
+	if before.DeadLetters && !f.settings.DeadLetters {
+		f.former = new(*before)
+	}
+}
+
+// BeginMove stops forwarding a message while an operator moves or drops it. It returns false if one already does.
+func (f *Forwarder) BeginMove(number uint64) bool {
+	if _, moving := f.moving[number]; moving {
+		return false
+	}
+	if f.moving == nil {
+		f.moving = make(map[uint64]struct{})
+	}
+	f.moving[number] = struct{}{}
+	return true
+}
+
+// EndMove undoes BeginMove.
+func (f *Forwarder) EndMove(number uint64) { delete(f.moving, number) }
+
+// Forward sends as many pending dead-lettered messages as the in-flight limits allow.
+func (f *Forwarder) Forward() {
+	if f.pending == 0 {
+		return
+	}
+	f.sendAgain()
+	f.sendParked()
+	for f.hasCapacity() && !f.nodeLimitReached() && f.retryQueueBytes() < maxRetryQueueBytes {
+		var list []queue.DeadLetter
+		f.env.Store.With(f.id, func(sq *queue.Queue) {
+			list = sq.DeadLetters(f.after, min(64, maxInFlight-f.inFlight-len(f.failing)))
+		})
+		if len(list) == 0 {
+			return
+		}
+		for i := range list {
+			if !f.hasCapacity() || f.nodeLimitReached() {
+				return
+			}
+			f.after = list[i].Number
+			if !f.send(&attempt{DeadLetter: list[i]}, retryTarget{}) {
+				return
+			}
+		}
+	}
+}
+
+func backoff(tries int) time.Duration {
+	return min(minBackoff<<min(tries, 10), maxBackoff)
+}
+
+func (f *Forwarder) hasCapacity() bool {
+	return f.inFlight+len(f.failing) < maxInFlight && f.bytes < MaxBytesInFlight
+}
+
+// nodeLimitReached reports whether the node-wide limit makes a queue wait for a result before it sends its next
+// dead-lettered message.
+func (f *Forwarder) nodeLimitReached() bool {
+	return f.inFlight > 0 && f.env.Router.Saturated()
+}
+
+// sendAgain resends the failed dead-lettered messages whose backoff has elapsed.
+func (f *Forwarder) sendAgain() {
+	now := time.Now()
+	waiting := f.failing[:0]
+	var due []*attempt
+	for _, m := range f.failing {
+		if m.due.After(now) {
+			waiting = append(waiting, m)
+			f.host.ScheduleBy(m.due)
+			continue
+		}
+		due = append(due, m)
+	}
+	clear(f.failing[len(waiting):])
+	f.failing = waiting
+	for i, m := range due {
+		if f.nodeLimitReached() {
+			f.failing = append(f.failing, due[i:]...)
+			return
+		}
+		if _, ok := f.Lookup(m.Number); ok { // no operator has moved it
+			f.send(m, retryTarget{})
+		}
+	}
+}
+
+// Lookup finds a dead-lettered message that is not yet known to have reached its targets.
+func (f *Forwarder) Lookup(number uint64) (dead queue.DeadLetter, ok bool) {
+	f.env.Store.With(f.id, func(sq *queue.Queue) {
+		if list := sq.DeadLetters(number-1, 1); len(list) > 0 && list[0].Number == number {
+			dead, ok = list[0], true
+		}
+	})
+	return dead, ok
+}
+
+// sendLater schedules a retry of m after a backoff.
+func (f *Forwarder) sendLater(m *attempt) {
+	m.due = time.Now().Add(backoff(m.tries))
+	m.tries++
+	f.failing = append(f.failing, m)
+	f.host.ScheduleBy(m.due)
+}
+
+// send sends one message, and returns false if it cannot be read from the log. retrying identifies the
+// retry queue that the message was taken from, and is zero if there is none. A message that an operator is moving
+// is not sent now, but checked again later.
+func (f *Forwarder) send(m *attempt, retrying retryTarget) bool {
+	if _, moving := f.moving[m.Number]; moving {
+		if from := f.retryQueues[retrying]; from != nil {
+			from.inFlight--
+		}
+		f.sendLater(m)
+		return true
+	}
+	msg, _, err := f.env.Store.Message(&m.Item)
+	if err != nil {
+		f.env.Loop.Logger.Error("cannot read a dead-lettered message from the log", "queue", f.id, "number", m.Number, "error", err)
+		f.env.Loop.Fail(err)
+		return false
+	}
+	m.hops, m.aside = msg.Hops, false
+	size := msg.PayloadSize()
+	f.inFlight++
+	f.bytes += size
+	dead := Message{Reason: m.Reason, Died: m.Died, Message: msg, Safe: m.safe, Avoid: f.avoid(m, retrying)}
+	m.outcome = queue.DeadLetterConfirmed
+	dead.Dropped = func(outcome queue.Counter) { m.outcome = outcome }
+	settings := f.settings
+	firstAttempt := m.tries == 0 && retrying == retryTarget{}
+	if former := f.former; former != nil && !settings.DeadLetters && firstAttempt {
+		settings = former // removing the exchange drops only the messages that their targets have refused
+	}
+	f.env.Router.Route(settings, dead, func(err error) {
+		f.env.Loop.Post(func() { f.handleResult(m, size, retrying, err) })
+	})
+	return true
+}
+
+// handleResult handles the result of sending m.
+func (f *Forwarder) handleResult(m *attempt, size int, from retryTarget, err error) {
+	if f.host.Removed() {
+		return
+	}
+	f.host.Schedule()
+	result := f.env.Router.Classify(err)
+	if !m.aside {
+		f.inFlight--
+		f.bytes -= size
+		f.retryQueues[from].recordResult(from, result, err)
+	}
+	f.await(m, result.Silent)
+	m.aside = result.Overdue
+	if result.Overdue {
+		return
+	}
+	f.blocked.release(m.skipped)
+	if err == nil {
+		f.env.Batch.EndDeadLetter(f.id, m.Number, m.outcome)
+		return
+	}
+	if now := time.Now(); now.Sub(f.warned) > warnInterval {
+		f.warned = now
+		f.env.Loop.Logger.Warn("dead-lettering is delayed; retrying", "vhost", f.settings.VHost, "queue", f.settings.Name,
+			"dead_letter_exchange", f.settings.DeadLetterExchange, "pending", f.pending, "error", err)
+	}
+	if result.Full {
+		f.park(m, result.Safe, retryTarget{result.Target, m.hops})
+		return
+	}
+	f.sendLater(m)
+}

@@ -1,0 +1,145 @@
+package dlx
+
+import (
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// retryTarget identifies a retry queue by target queue and hop count. The hop count is part of the key because a
+// full target may still accept messages that were dead-lettered more often.
+type retryTarget struct {
+	target queue.ID
+	hops   uint8
+}
+
+// retryQueue holds, in order, the dead-lettered messages that wait for one retryTarget. The first is retried with
+// backoff. Once the target accepts it, the others follow in a growing window.
+type retryQueue struct {
+	backlog
+	inFlight int
+	allowed  int // window size: the limit for inFlight
+	tries    int // failed attempts of the first message
+	silent   int // messages whose response from the target is overdue; nothing is sent while there are any
+	due      time.Time
+}
+
+// recordResult records the result of a message that was sent from this retry queue. The receiver is nil if the
+// message did not come from a retry queue.
+func (u *retryQueue) recordResult(from retryTarget, result Result, err error) {
+	if u == nil {
+		return
+	}
+	u.inFlight--
+	taken := err == nil
+	if result.Full {
+		taken = slices.Contains(result.Safe, from.target)
+	} else if result.Overdue {
+		taken = !slices.Contains(result.Silent, from.target)
+	}
+	if taken {
+		u.allowed, u.tries = min(u.allowed+1, maxInFlight), 0
+	}
+}
+
+// retryQueueBytes returns the memory use of all retry queues.
+func (f *Forwarder) retryQueueBytes() (bytes int) {
+	for _, rq := range f.retryQueues {
+		bytes += rq.bytes
+	}
+	return bytes
+}
+
+// sendParked sends messages from the retry queues that are due.
+func (f *Forwarder) sendParked() {
+	now := time.Now()
+	for to, rq := range f.retryQueues {
+		if rq.silent > 0 {
+			continue
+		}
+		if rq.due.After(now) {
+			f.host.ScheduleBy(rq.due)
+			continue
+		}
+		for rq.inFlight < rq.allowed && !rq.empty() && f.hasCapacity() && !f.nodeLimitReached() {
+			number, safe := rq.take()
+			dead, ok := f.Lookup(number)
+			if !ok {
+				continue
+			}
+			rq.inFlight++
+			if !f.send(&attempt{DeadLetter: dead, safe: safe}, to) {
+				return
+			}
+		}
+		if !rq.empty() || rq.inFlight != 0 {
+			continue
+		}
+		if f.blocked.unblock(to) {
+			delete(f.retryQueues, to)
+		}
+	}
+}
+
+// park adds m to the retry queue of a target. safe lists the targets that already have m. When several messages
+// are rejected together, only one of them extends the backoff. Messages that skipped the target do not extend it.
+func (f *Forwarder) park(m *attempt, safe []queue.ID, to retryTarget) {
+	rq := f.retryQueueFor(to)
+	rq.add(m.Number, safe)
+	first := rq.first() == m.Number && !slices.Contains(m.skipped, to)
+	if now := time.Now(); rq.allowed == 0 || (!rq.due.After(now) && first) {
+		rq.allowed = 1
+		rq.due = now.Add(backoff(rq.tries))
+		rq.tries++
+	}
+	f.host.ScheduleBy(rq.due)
+}
+
+// retryQueueFor returns the retry queue of a target. If there is none, it creates one and blocks the target for
+// other messages.
+func (f *Forwarder) retryQueueFor(to retryTarget) *retryQueue {
+	rq := f.retryQueues[to]
+	if rq == nil {
+		rq = &retryQueue{}
+		if f.retryQueues == nil {
+			f.retryQueues = make(map[retryTarget]*retryQueue)
+		}
+		f.retryQueues[to] = rq
+		f.blocked.block(to)
+	}
+	return rq
+}
+
+// await records which targets are overdue in responding to m; silent is nil if there are none left. The retry
+// queues of targets that have responded resume.
+func (f *Forwarder) await(m *attempt, silent []queue.ID) {
+	was := m.silent
+	m.silent = nil
+	for _, target := range silent {
+		to := retryTarget{target, m.hops}
+		m.silent = append(m.silent, to)
+		f.retryQueueFor(to).silent++
+	}
+	for _, to := range was {
+		rq := f.retryQueues[to]
+		rq.silent--
+		if rq.silent == 0 {
+			rq.allowed, rq.due = max(rq.allowed, 1), time.Time{}
+		}
+	}
+}
+
+// avoid returns the Dead.Avoid function for m. It skips all blocked targets except turn, the one that is being
+// retried.
+func (f *Forwarder) avoid(m *attempt, turn retryTarget) func(queue.ID) bool {
+	m.skipped = nil
+	return func(target queue.ID) bool {
+		to := retryTarget{target, m.hops}
+		if to == turn || !f.blocked.skip(to) {
+			return false
+		}
+		m.skipped = append(m.skipped, to)
+		return true
+	}
+}

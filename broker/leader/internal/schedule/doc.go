@@ -1,0 +1,3 @@
+// Package schedule handles messages with a delivery time. A Releaser appends them to their queues when they are due.
+// A Source lists and searches them for operators.
+package schedule

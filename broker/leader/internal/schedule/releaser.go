@@ -1,0 +1,189 @@
+package schedule
+
+import (
+	"math"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader/internal/loop"
+	"github.com/warrenmq/warren/broker/leader/internal/store"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+const (
+	// A release batch is closed when it reaches one of these limits. An engine has one batch in flight.
+	releaseMessages = 2048
+	releaseBytes    = 2 << 20
+	releaseReadTime = 100 * time.Millisecond
+	// releasePause follows a batch that was not full, because each batch costs a sync on every replica.
+	releasePause = 20 * time.Millisecond
+	// dueRecheck is the longest wait for a due time. Timers do not notice when the system clock is set.
+	dueRecheck = 30 * time.Second
+)
+
+// Releaser appends scheduled messages to their queues when they are due. It needs no per-queue runtime state, and does not wait
+// for a takeover, because the state machine checks every release.
+type Releaser struct {
+	loop     *loop.Loop
+	log      store.Log
+	now      func() time.Time // the cluster time
+	stats    *stats.Releases
+	restores restoreHolds
+
+	timers map[queue.ID]*dueTimer // of the queues that have scheduled messages
+	due    []queue.ID             // the queues whose timers have fired, in turn
+	busy   bool                   // a batch is in flight, or the pause after it is not over
+	pause  loop.Timer
+}
+
+// NewReleaser returns the Releaser of an engine. It calls wake when a queue stops waiting for a stalled restore.
+func NewReleaser(l *loop.Loop, log store.Log, now func() time.Time, counts *stats.Releases, wake func(queue.ID)) *Releaser {
+	return &Releaser{loop: l, log: log, now: now, stats: counts, restores: restoreHolds{loop: l, wake: wake}}
+}
+
+type dueTimer struct {
+	loop.Timer
+	fired bool // the queue is in Releaser.due
+}
+
+// Watch sets the timer for a queue's next due time. The caller holds the state's lock.
+func (r *Releaser) Watch(sq *queue.Queue) {
+	held := r.restores.watch(sq)
+	if held || sq.LastScheduled() == 0 {
+		return
+	}
+	id := sq.ID()
+	t := r.timers[id]
+	due, ok := sq.NextDue()
+	switch {
+	case !ok, t != nil && t.fired:
+		return // a timer that is left over is removed when it fires
+	case t == nil:
+		t = new(dueTimer)
+		t.Do = func() { t.fired, r.due = true, append(r.due, id) }
+		if r.timers == nil {
+			r.timers = make(map[queue.ID]*dueTimer)
+		}
+		r.timers[id] = t
+	}
+	now := r.now()
+	wait := time.Duration(0)
+	if due > dueBy(sq, now) {
+		wait = min(time.UnixMilli(due).Sub(now), dueRecheck)
+	}
+	r.loop.At(&t.Timer, time.Now().Add(wait))
+}
+
+// dueBy returns the latest due time of the messages to release. The queue of a delayed message exchange has scheduled
+// messages only if they arrived before its settings. They are released at once, and keep their due times.
+func dueBy(sq *queue.Queue, now time.Time) int64 {
+	if sq.Settings().Delays != "" {
+		return math.MaxInt64
+	}
+	return now.UnixMilli()
+}
+
+// ReleaseDue starts the next batch. Another goroutine reads the messages, because they are usually on disk.
+func (r *Releaser) ReleaseDue() {
+	if len(r.due) == 0 || r.busy {
+		return
+	}
+	r.busy = true
+	due := r.due // the engine only appends to it meanwhile
+	stalled := r.restores.stalled
+	r.loop.Go(func() {
+		b := releaseBatch{log: r.log, now: r.now, stalled: stalled, readUntil: time.Now().Add(releaseReadTime)}
+		done := func(answers []queue.Answer, err error) { r.loop.Post(func() { r.released(&b, answers, err) }) }
+		if err := b.fill(due); err != nil || len(b.commands) == 0 {
+			done(nil, err)
+			return
+		}
+		r.log.Propose(queue.EncodeMixed(b.messages.SealCarried(), b.commands...), done)
+	})
+}
+
+// released follows a batch. Its queues wait for their next due times, or line up again behind the others.
+func (r *Releaser) released(b *releaseBatch, answers []queue.Answer, err error) {
+	if err != nil {
+		r.loop.Fail(err)
+		return
+	}
+	for i, a := range answers {
+		r.stats.Count(b.dues[i][:a.Count], r.now().UnixMilli())
+	}
+	served := r.due[:b.queues]
+	r.due = r.due[b.queues:]
+	r.log.Locked(func(s *queue.State) {
+		for _, id := range served {
+			delete(r.timers, id)
+			if sq := s.Queue(id); sq != nil {
+				r.Watch(sq)
+			}
+		}
+	})
+	r.busy = !b.full && len(answers) > 0
+	if r.busy {
+		r.pause.Do = func() { r.busy = false }
+		r.loop.At(&r.pause, time.Now().Add(releasePause))
+	}
+}
+
+// releaseBatch is one log entry that releases messages of several queues.
+type releaseBatch struct {
+	log       store.Log
+	now       func() time.Time
+	stalled   stalledRestores
+	readUntil time.Time
+
+	messages queue.Builder
+	commands []queue.Command
+	dues     [][]int64 // of the messages of each command
+	queues   int       // how many queues have had their turn
+	full     bool
+}
+
+func (b *releaseBatch) fill(queues []queue.ID) error {
+	for _, id := range queues {
+		b.queues++
+		if err := b.add(id); err != nil || b.full {
+			return err
+		}
+	}
+	return nil
+}
+
+// add copies the messages of a queue that are due, in order, until the batch is full.
+func (b *releaseBatch) add(id queue.ID) error {
+	var items []queue.ScheduledItem
+	keepDue := false
+	b.log.Locked(func(s *queue.State) {
+		if sq := s.Queue(id); sq != nil && !b.stalled.holds(id, PartlyLoaded(sq)) {
+			items = sq.EarliestScheduled(queue.ScheduleKey{}, dueBy(sq, b.now()), releaseMessages-b.messages.Len())
+			keepDue = sq.Settings().Delays != ""
+		}
+	})
+	copies := queue.Copies{Queue: id, Section: uint32(len(b.commands))}
+	var dues []int64
+	for _, it := range items {
+		m, ok, err := Source{Log: b.log, Queue: id}.Read(it)
+		if err != nil {
+			return err
+		}
+		if !ok {
+			continue
+		}
+		if !keepDue {
+			m.Extensions = m.Extensions.WithoutDue()
+		}
+		b.messages.Add([]queue.ID{id}, &m)
+		copies.Numbers, dues = append(copies.Numbers, it.Number), append(dues, it.Due)
+		b.full = b.messages.Len() >= releaseMessages || b.messages.Bytes() >= releaseBytes || time.Now().After(b.readUntil)
+		if b.full {
+			break
+		}
+	}
+	if len(dues) > 0 {
+		b.commands, b.dues = append(b.commands, queue.Release{Copies: copies}), append(b.dues, dues)
+	}
+	return nil
+}

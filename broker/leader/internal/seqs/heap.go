@@ -1,0 +1,65 @@
+package seqs
+
+// Heap is a binary min-heap. Unlike container/heap, it does not allocate for each element. That matters because it
+// may hold every message of a queue.
+type Heap[T interface{ Before(T) bool }] []T
+
+// Push adds x.
+func (h *Heap[T]) Push(x T) {
+	*h = append(*h, x)
+	h.up(len(*h) - 1)
+}
+
+// Pop removes and returns the smallest element.
+func (h *Heap[T]) Pop() T {
+	old := *h
+	top, last := old[0], len(old)-1
+	old[0] = old[last]
+	*h = old[:last]
+	h.down(0)
+	if cap(old) > 1024 && cap(old) > 4*last { // it was large once
+		*h = append(make(Heap[T], 0, 2*last), (*h)...)
+	}
+	return top
+}
+
+// Keep removes the elements for which f returns false.
+func (h *Heap[T]) Keep(f func(T) bool) {
+	kept := (*h)[:0]
+	for _, x := range *h {
+		if f(x) {
+			kept = append(kept, x)
+		}
+	}
+	*h = append(make(Heap[T], 0, len(kept)), kept...)
+	for i := len(kept)/2 - 1; i >= 0; i-- {
+		h.down(i)
+	}
+}
+
+func (h Heap[T]) up(i int) {
+	for i > 0 {
+		parent := (i - 1) / 2
+		if !h[i].Before(h[parent]) {
+			return
+		}
+		h[i], h[parent] = h[parent], h[i]
+		i = parent
+	}
+}
+
+func (h Heap[T]) down(i int) {
+	for {
+		least := i
+		for _, child := range [2]int{2*i + 1, 2*i + 2} {
+			if child < len(h) && h[child].Before(h[least]) {
+				least = child
+			}
+		}
+		if least == i {
+			return
+		}
+		h[i], h[least] = h[least], h[i]
+		i = least
+	}
+}

@@ -1,0 +1,163 @@
+package seqs
+
+import (
+	"cmp"
+	"math/bits"
+	"slices"
+)
+
+const (
+	blockBits = 16
+	// listMost is how many numbers of a block are a list; bits for all take as much room.
+	maxListed = 4096
+	// blockBytes is about what a block takes, whatever is in it.
+	blockBytes = 64
+)
+
+// Set is a queue of numbers, the lowest first, in little memory when they are close to each
+// other: a bit or two bytes for each, and nothing for those of a block that is full.
+type Set struct {
+	blocks []block // ascending, and none is empty
+	bytes  int     // that they take
+}
+
+// block has the numbers that differ in their lowest 16 bits alone.
+type block struct {
+	high  uint64 // the other bits
+	count int
+	skip  int                          // the words of bits before this one are zero
+	list  []uint16                     // ascending, while there are few; else
+	bits  *[1 << blockBits / 64]uint64 // nil when all are in
+}
+
+func (s *Set) Empty() bool { return len(s.blocks) == 0 }
+
+// First is the lowest number; there must be one.
+func (s *Set) First() uint64 {
+	b := &s.blocks[0]
+	return b.high<<blockBits | uint64(b.first())
+}
+
+// Add puts a number in its place. It returns false if the number was there already.
+func (s *Set) Add(number uint64) bool {
+	high, at := number>>blockBits, len(s.blocks)-1
+	if at < 0 || s.blocks[at].high != high { // it mostly belongs to the last
+		var ok bool
+		if at, ok = s.find(high); !ok {
+			s.blocks = slices.Insert(s.blocks, at, block{high: high})
+			s.bytes += blockBytes
+		}
+	}
+	b := &s.blocks[at]
+	before := b.count
+	s.bytes -= b.bytes()
+	b.add(uint16(number))
+	s.bytes += b.bytes()
+	return b.count > before
+}
+
+func (s *Set) find(high uint64) (at int, ok bool) {
+	return slices.BinarySearchFunc(s.blocks, high, func(b block, high uint64) int { return cmp.Compare(b.high, high) })
+}
+
+// Take removes the lowest number; there must be one.
+func (s *Set) Take() { s.removeFrom(0, s.blocks[0].first()) }
+
+// Remove removes a number. It returns false if the number was not there.
+func (s *Set) Remove(number uint64) bool {
+	at, ok := s.find(number >> blockBits)
+	return ok && s.removeFrom(at, uint16(number))
+}
+
+func (s *Set) removeFrom(at int, low uint16) bool {
+	b := &s.blocks[at]
+	s.bytes -= b.bytes()
+	removed := b.remove(low)
+	if b.count > 0 {
+		s.bytes += b.bytes()
+		return removed
+	}
+	s.bytes -= blockBytes
+	s.blocks = slices.Delete(s.blocks, at, at+1)
+	return removed
+}
+
+// bytes is what the numbers take.
+func (b *block) bytes() int {
+	if b.bits != nil {
+		return 8 * len(b.bits)
+	}
+	return 2 * cap(b.list)
+}
+
+func (b *block) full() bool { return b.count == 1<<blockBits }
+
+func (b *block) first() uint16 {
+	switch {
+	case b.full():
+		return 0
+	case b.bits == nil:
+		return b.list[0]
+	}
+	for b.bits[b.skip] == 0 { // a block is never empty
+		b.skip++
+	}
+	return uint16(64*b.skip + bits.TrailingZeros64(b.bits[b.skip]))
+}
+
+func (b *block) add(low uint16) {
+	if b.full() {
+		return
+	}
+	if b.bits == nil {
+		at, ok := slices.BinarySearch(b.list, low)
+		switch {
+		case ok:
+			return
+		case b.count < maxListed:
+			b.list = slices.Insert(b.list, at, low)
+			b.count++
+			return
+		}
+		b.bits = new([1 << blockBits / 64]uint64)
+		for _, low := range b.list {
+			b.bits[low/64] |= 1 << (low % 64)
+		}
+		b.list = nil
+	}
+	if word := &b.bits[low/64]; *word>>(low%64)&1 == 0 {
+		*word |= 1 << (low % 64)
+		b.skip = min(b.skip, int(low/64))
+		b.count++
+	}
+	if b.full() {
+		b.bits = nil
+	}
+}
+
+func (b *block) remove(low uint16) bool {
+	if b.full() {
+		b.bits = new([1 << blockBits / 64]uint64)
+		for i := range b.bits {
+			b.bits[i] = ^uint64(0)
+		}
+	}
+	if b.bits != nil {
+		word, bit := &b.bits[low/64], uint64(1)<<(low%64)
+		if *word&bit == 0 {
+			return false
+		}
+		*word &^= bit
+	} else if b.list[0] == low {
+		b.list = b.list[1:]
+	} else if at, ok := slices.BinarySearch(b.list, low); ok {
+		b.list = slices.Delete(b.list, at, at+1)
+	} else {
+		return false
+	}
+	b.count--
+	return true
+}
+
+// Bytes returns the approximate memory use of the set.
+func (s *Set) Bytes() int { return s.bytes }

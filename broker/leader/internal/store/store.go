@@ -1,0 +1,108 @@
+// Package store reads the replicated queue state and the messages of one queue group.
+package store
+
+import (
+	"github.com/warrenmq/warren/broker/leader/internal/loop"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Log is the part of leader.Log that the engine's components use. It excludes the lease, which only the engine checks.
+type Log interface {
+	Propose(batch []byte, done func([]queue.Answer, error))
+	Message(ref queue.Ref) (m queue.Message, fromDisk bool, err error)
+	Encoded(ref queue.Ref) ([]byte, error)
+	Locked(f func(*queue.State))
+}
+
+// Reader reads from a Log. Except for Message, its methods must be called on the engine's goroutine: it passes
+// arguments to Log.Locked in its own fields, so that a lookup does not allocate a closure.
+type Reader struct {
+	log    Log
+	loop   *loop.Loop
+	locked func(*queue.State) // run, bound once
+
+	queue queue.ID
+	visit func(*queue.Queue) // nil for Lookup and After
+	seq   uint64
+	exact bool
+	item  queue.Item
+	found bool
+}
+
+// NewReader returns a Reader that reports fatal read errors to l.
+func NewReader(log Log, l *loop.Loop) *Reader {
+	r := &Reader{log: log, loop: l}
+	r.locked = r.run
+	return r
+}
+
+func (r *Reader) run(st *queue.State) {
+	switch sq := st.Queue(r.queue); {
+	case sq == nil:
+		r.found = false
+	case r.visit != nil:
+		r.visit(sq)
+	case r.exact:
+		r.item, r.found = sq.Lookup(r.seq)
+	default:
+		r.item, r.found = sq.After(r.seq)
+	}
+}
+
+// With calls f with the state locked, unless the queue has been deleted.
+func (r *Reader) With(id queue.ID, f func(*queue.Queue)) {
+	r.queue, r.visit = id, f
+	r.log.Locked(r.locked)
+	r.visit = nil
+}
+
+// Lookup is queue.Queue.Lookup for a caller that does not hold the state's lock.
+func (r *Reader) Lookup(id queue.ID, seq uint64) (queue.Item, bool) {
+	r.queue, r.seq, r.exact = id, seq, true
+	r.log.Locked(r.locked)
+	return r.item, r.found
+}
+
+// After is queue.Queue.After for a caller that does not hold the state's lock.
+func (r *Reader) After(id queue.ID, seq uint64) (queue.Item, bool) {
+	r.queue, r.seq, r.exact = id, seq, false
+	r.log.Locked(r.locked)
+	return r.item, r.found
+}
+
+// Live lists the messages in ranges that are still in the queue.
+func (r *Reader) Live(id queue.ID, ranges []queue.Range) (items []queue.Item) {
+	r.With(id, func(sq *queue.Queue) {
+		for _, in := range ranges {
+			if in.First == 0 {
+				continue
+			}
+			for it, ok := sq.After(in.First - 1); ok && it.Seq <= in.Last; it, ok = sq.After(it.Seq) {
+				items = append(items, it)
+			}
+		}
+	})
+	return items
+}
+
+// Message reads a message, with the annotations that consumers have added.
+func (r *Reader) Message(it *queue.Item) (m queue.Message, fromDisk bool, err error) {
+	m, fromDisk, err = r.log.Message(it.Ref)
+	it.Modification.ApplyTo(&m)
+	return m, fromDisk, err
+}
+
+// BodySize returns the length of a message's body. A read error stops the engine.
+func (r *Reader) BodySize(ref queue.Ref) int {
+	m, _, err := r.log.Message(ref)
+	if err != nil {
+		r.Fail(err, "entry", ref.Index)
+	}
+	return len(m.Body)
+}
+
+// Fail logs a read error with the given attributes and stops the engine, because another replica may have the message.
+func (r *Reader) Fail(err error, attrs ...any) {
+	r.loop.Logger.Error("cannot read a message from the log", append(attrs, "error", err)...)
+	r.loop.Fail(err)
+}

@@ -1,0 +1,248 @@
+package tracker
+
+import (
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/leader/internal/seqs"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+const (
+	// expireAtOnce limits the messages that are scanned while the state is locked.
+	expireAtOnce = 4096
+	// expireAhead bounds the messages whose end is not committed yet.
+	expireAhead = 64 << 10
+	// ExpiryGrace is how long past its TTL a message waits for a consumer that would have received it in time, had the
+	// engine not been waiting for a lease or a commit.
+	ExpiryGrace = time.Second
+	// spareTTLEntries is the size up to which the TTL heap is never cleared of settled messages. A larger heap is
+	// cleared when it has more than twice as many entries as the queue has messages.
+	spareTTLEntries = 1024
+)
+
+// expiryState tracks when the messages of a queue expire. Messages with a per-message TTL are in a heap until
+// their deadline. The queue's TTL needs only a cursor, because messages are ordered by age. A message that is
+// unacknowledged at its deadline is skipped, and checked again if it is requeued.
+type expiryState struct {
+	timed   bool   // some message may have a TTL of its own
+	fresh   uint64 // numbers < fresh had their chance: whoever waited did not get them
+	scanned uint64 // numbers <= scanned have been checked for a per-message TTL
+	own     seqs.Heap[ttlEntry]
+	aged    uint64 // numbers <= aged have reached the queue's TTL, or were gone
+	future  futureEntries
+
+	suspended bool // until the settings are verified
+	revising  int  // changes in flight that remove the dead-letter exchange: see Engine.Revise
+
+}
+
+// hasTTL reports whether messages of q can expire. A queue that was created by a publish and is not configured yet
+// keeps its messages, because they may have to be dead-lettered.
+func (q *Queue) hasTTL() bool {
+	return (q.expiry.timed || q.settings.MessageTTL.Set) && q.settings.Name != ""
+}
+
+// restart rescans all messages, because the queue's TTL has changed or has just become known.
+func (l *expiryState) restart() { l.scanned, l.aged, l.own = 0, 0, nil }
+
+// over reports whether a message expires now.
+func (l *expiryState) over(seq uint64, deadline, now int64, wanted bool) bool {
+	return !l.suspended && l.revising == 0 && l.overdue(seq, deadline, now, wanted)
+}
+
+// overdue reports whether a message has passed its deadline. A new message that a consumer wants gets ExpiryGrace.
+func (l *expiryState) overdue(seq uint64, deadline, now int64, wanted bool) bool {
+	if seq <= l.aged { // whatever its entry time says
+		deadline = min(deadline, now)
+	}
+	if wanted && seq >= l.fresh {
+		deadline += int64(ExpiryGrace)
+	}
+	return deadline <= now
+}
+
+// ttl is the queue's own, in nanoseconds.
+func (q *Queue) ttl() (time.Duration, bool) {
+	l := q.settings.MessageTTL
+	return Milliseconds(l), l.Set
+}
+
+// Milliseconds is a limit of time; one of more than a century is one of a century.
+func Milliseconds(l queue.Limit) time.Duration {
+	const century = 100 * 366 * 24 * time.Hour
+	return time.Duration(min(max(l.N, 0), century.Milliseconds())) * time.Millisecond
+}
+
+// Expire removes the ready messages whose TTL has passed. restoring says that a restore may still add messages with
+// earlier deadlines. Expiry then waits if its order matters: if messages have their own TTLs and go on to other queues.
+func (q *Queue) Expire(restoring bool) {
+	if !q.hasTTL() {
+		q.expiry.fresh, q.expiry.scanned, q.expiry.own = q.next, q.next-1, nil
+		return
+	}
+	now := q.env.Now().UnixNano()
+	held := restoring && q.expiry.timed && (q.settings.Delays != "" || q.settings.DeadLetters)
+	for more := !q.expiry.suspended && !held; more; {
+		if q.leaving > expireAhead {
+			return // it goes on when they are committed
+		}
+		var due []queue.Item
+		due, more = q.due(now)
+		for i := range due {
+			q.discard(control.Expired, due[i])
+		}
+	}
+	if !q.Stalled {
+		q.expiry.fresh = q.next
+	}
+}
+
+// due takes the expired messages. When there are no more, it schedules the queue for the next deadline.
+func (q *Queue) due(now int64) (due []queue.Item, more bool) {
+	var next int64 // a deadline, 0: none
+	q.env.Store.With(q.id, func(sq *queue.Queue) {
+		more = q.scan(sq)
+		if more { // a message that is not scanned yet may have the earliest deadline
+			return
+		}
+		due, more = q.dueByOwn(sq, now, due)
+		if !more {
+			due, next, more = q.dueByAge(sq, now, due)
+		}
+	})
+	if more {
+		return due, true
+	}
+	if own := q.expiry.own; len(own) > 0 {
+		if d := q.wait(own[0].seq, own[0].deadline); next == 0 || d < next {
+			next = d
+		}
+	}
+	if next != 0 {
+		q.host.ScheduleIn(q.until(time.Unix(0, next)))
+	}
+	return due, false
+}
+
+// wait returns when a message with the given deadline must be checked.
+func (q *Queue) wait(seq uint64, deadline int64) int64 {
+	if q.Stalled && seq >= q.expiry.fresh {
+		deadline += int64(ExpiryGrace)
+	}
+	return deadline
+}
+
+// scan checks new messages for a per-message TTL that is shorter than the queue's. It returns true if more are
+// left to check. The caller holds the state's lock.
+func (q *Queue) scan(sq *queue.Queue) (more bool) {
+	l := &q.expiry
+	if !l.timed {
+		l.scanned = q.next - 1
+		return false
+	}
+	if n := uint64(len(l.own)); n > spareTTLEntries && n/2 > sq.Messages() {
+		l.own.Keep(func(m ttlEntry) bool { _, live := sq.Lookup(m.seq); return live })
+	}
+	ttl, limited := q.ttl()
+	for range expireAtOnce {
+		it, ok := sq.After(l.scanned)
+		if !ok || it.Seq >= q.next {
+			l.scanned = q.next - 1
+			return false
+		}
+		l.scanned = it.Seq
+		if !it.Deadline.IsZero() && (!limited || it.Deadline.Before(it.At.Add(ttl))) {
+			l.own.Push(ttlEntry{it.Deadline.UnixNano(), it.Seq})
+		}
+	}
+	return true
+}
+
+// dueByOwn takes what has reached its own deadline. The caller holds the state's lock.
+func (q *Queue) dueByOwn(sq *queue.Queue, now int64, due []queue.Item) ([]queue.Item, bool) {
+	l := &q.expiry
+	for len(l.own) > 0 && l.over(l.own[0].seq, l.own[0].deadline, now, q.Stalled) {
+		if len(due) == expireAtOnce {
+			return due, true
+		}
+		seq := l.own.Pop().seq
+		if it, live := sq.Lookup(seq); live && !q.Taken(seq) {
+			due = append(due, it)
+			q.gone[seq] = false // not twice
+		}
+	}
+	return due, false
+}
+
+// dueByAge takes what has reached the queue's TTL, and says when the next will.
+// The caller holds the state's lock.
+func (q *Queue) dueByAge(sq *queue.Queue, now int64, due []queue.Item) (_ []queue.Item, next int64, more bool) {
+	ttl, limited := q.ttl()
+	if !limited {
+		return due, 0, false
+	}
+	l := &q.expiry
+	for {
+		it, ok := sq.After(l.aged)
+		if !ok || it.Seq >= q.next {
+			return due, 0, false
+		}
+		deadline := l.future.enqueuedAt(&it, q.next, time.Unix(0, now)).Add(ttl).UnixNano()
+		switch {
+		case !l.over(it.Seq, deadline, now, q.Stalled):
+			return due, q.wait(it.Seq, deadline), false
+		case len(due) == expireAtOnce:
+			return due, 0, true
+		}
+		l.aged = it.Seq
+		if !q.Taken(it.Seq) {
+			due = append(due, it)
+			q.gone[it.Seq] = false
+		}
+	}
+}
+
+// ttlEntry is the deadline of a message with a per-message TTL.
+type ttlEntry struct {
+	deadline int64 // Unix nanoseconds
+	seq      uint64
+}
+
+func (m ttlEntry) Before(o ttlEntry) bool { return m.deadline < o.deadline }
+
+// expiresNow reports whether a message that a consumer wants must expire instead.
+func (q *Queue) expiresNow(it *queue.Item) bool {
+	return !it.Deadline.IsZero() && q.hasTTL() && q.expiry.over(it.Seq, it.Deadline.UnixNano(), q.env.Now().UnixNano(), true)
+}
+
+// ExpireIfDue expires a ready message whose TTL has passed, and reports whether it did.
+func (q *Queue) ExpireIfDue(it *queue.Item) bool {
+	if !q.expiresNow(it) {
+		return false
+	}
+	q.discard(control.Expired, *it)
+	return true
+}
+
+// futureEntries bounds the age of messages whose entry time is in the future, because the cluster time went back or an
+// older release stored them with a wrong clock. Such a message would hold up the expiry of all messages behind it. It is
+// at least as old as the time for which this leader has known it.
+type futureEntries struct {
+	below uint64    // the messages with lower numbers existed at seen
+	seen  time.Time // on the monotonic clock
+}
+
+// enqueuedAt returns the time from which the queue's TTL counts for a message. next is the queue's next number.
+func (f *futureEntries) enqueuedAt(it *queue.Item, next uint64, now time.Time) time.Time {
+	if it.Seq >= f.below {
+		if !it.At.After(now) {
+			return it.At
+		}
+		f.below, f.seen = next, time.Now()
+	}
+	if latest := now.Add(-time.Since(f.seen)); latest.Before(it.At) {
+		return latest
+	}
+	return it.At
+}

@@ -1,0 +1,155 @@
+package tracker
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/leader/internal/seqs"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// ReadyCount counts the messages that wait for a consumer.
+func (q *Queue) ReadyCount() (n uint64) {
+	q.env.Store.With(q.id, func(sq *queue.Queue) {
+		n = q.ready(sq)
+	})
+	return n
+}
+
+// UnackedCount counts the messages that consumers hold or whose settlement is not applied yet.
+func (q *Queue) UnackedCount() (n uint64) {
+	q.env.Store.With(q.id, func(sq *queue.Queue) {
+		n = q.away(sq)
+	})
+	return n
+}
+
+// ready counts the messages that wait for a consumer. The caller holds the state's lock.
+func (q *Queue) ready(sq *queue.Queue) uint64 {
+	return seqs.Minus(sq.Messages(), q.away(sq)+uint64(len(q.retries.until)))
+}
+
+// away counts the messages in the state that are unacknowledged or whose settlement is in flight. A settlement may
+// be applied before this goroutine is notified, so the state's own count of settled messages decides. The caller
+// holds the state's lock.
+func (q *Queue) away(sq *queue.Queue) uint64 {
+	settled := sq.NextSeq() - 1 - sq.Messages()
+	if q.leaving == 0 && q.pins == nil {
+		q.ended, q.settled = 0, settled
+	}
+	return uint64(len(q.unacked)+q.returning) + seqs.Minus(q.ended, seqs.Minus(settled, q.settled))
+}
+
+// readyBytes returns the total body size of the ready messages, as far as it is known.
+func (q *Queue) readyBytes(sq *queue.Queue) uint64 {
+	return seqs.Minus(sq.Bytes(), q.unackedBytes+q.leavingBytes)
+}
+
+// Usage returns the number and known size of the unacknowledged and leaving messages, and the number of delayed ones.
+func (q *Queue) Usage(sq *queue.Queue) (unacked, bytes, delayed uint64) {
+	return q.away(sq), q.unackedBytes + q.leavingBytes, uint64(len(q.retries.until))
+}
+
+// Oldest returns when the oldest ready and the oldest unacknowledged message were published. In a priority queue,
+// if no ready message is found within scanLimit messages, it uses the next one to be delivered. The caller holds
+// the state's lock.
+func (q *Queue) Oldest(sq *queue.Queue, scanLimit int, stream bool) (ready, unacked time.Time) {
+	if it, ok := q.oldestUnacked(sq, scanLimit); ok {
+		unacked = it.At
+	}
+	if q.hasPriorities || stream {
+		it, ok := sq.After(0)
+		for n := 0; ok && n < scanLimit; it, ok = sq.After(it.Seq) {
+			if !q.Taken(it.Seq) {
+				return it.At, unacked
+			}
+			n++
+		}
+	}
+	if it, ok := q.peek(sq); ok && !stream {
+		ready = it.At
+	}
+	return ready, unacked
+}
+
+// oldestUnacked finds the oldest unacknowledged message. If there are more than scanLimit of them, it scans only
+// the head of the queue.
+func (q *Queue) oldestUnacked(sq *queue.Queue, scanLimit int) (it queue.Item, ok bool) {
+	if len(q.unacked) <= scanLimit {
+		first := uint64(math.MaxUint64)
+		for seq := range q.unacked {
+			first = min(first, seq)
+		}
+		return sq.Lookup(first)
+	}
+	it, ok = sq.After(0)
+	for n := 0; ok && n < scanLimit && !q.IsUnacked(it.Seq); n++ {
+		it, ok = sq.After(it.Seq)
+	}
+	return it, ok && q.IsUnacked(it.Seq)
+}
+
+// unackedSortLimit bounds the number of messages that UnackedAfter sorts.
+const unackedSortLimit = 8 << 10
+
+// UnackedAfter returns the lowest unacknowledged numbers above after, in order: all of them, or several thousand.
+func (q *Queue) UnackedAfter(after uint64) []uint64 {
+	list, below := make([]uint64, 0, min(len(q.unacked), unackedSortLimit)), uint64(math.MaxUint64)
+	for seq := range q.unacked {
+		if seq <= after || seq >= below {
+			continue
+		}
+		list = append(list, seq)
+		if len(list) == unackedSortLimit { // the lower half is enough
+			slices.Sort(list)
+			list = list[:unackedSortLimit/2]
+			below = list[len(list)-1]
+		}
+	}
+	slices.Sort(list)
+	return list
+}
+
+// ReadySet tells a browser which messages are ready. It is valid during one read.
+type ReadySet struct {
+	q       *Queue
+	now     time.Time
+	leaving []queue.Range // settled, but perhaps still in the state; sorted
+}
+
+// ReadySet returns the current set of ready messages.
+func (q *Queue) ReadySet() ReadySet {
+	r := ReadySet{q: q, now: q.env.Now()}
+	if q.leaving == 0 {
+		return r
+	}
+	for _, s := range q.env.Batch.Uncommitted() {
+		if s.Queue == q.id && s.Fate != control.DeadLettered && !s.Fate.Returns() {
+			r.leaving = append(r.leaving, s.Ranges...)
+		}
+	}
+	r.leaving = seqs.Merge(r.leaving)
+	return r
+}
+
+// Has reports whether a message is ready. As in the queue's statistics, that includes one that waits for a delayed retry.
+func (r *ReadySet) Has(it *queue.Item) bool {
+	if r.q.Taken(it.Seq) && !r.q.retries.waits(it.Seq) {
+		return false
+	}
+	if r.q.hasTTL() && !it.Deadline.IsZero() && !it.Deadline.After(r.now) {
+		return false
+	}
+	_, leaving := slices.BinarySearchFunc(r.leaving, it.Seq, func(in queue.Range, seq uint64) int {
+		switch {
+		case in.Last < seq:
+			return -1
+		case in.First > seq:
+			return 1
+		}
+		return 0
+	})
+	return !leaving
+}

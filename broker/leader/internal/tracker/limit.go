@@ -1,0 +1,110 @@
+package tracker
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/leader/internal/seqs"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// dropAtOnce bounds the messages that are dropped while the state is locked.
+const dropAtOnce = 4096
+
+// EnforceLimits keeps a queue that drops what it has no room for within its limits: of
+// the messages that are ready, those that would be delivered next go. While
+// somebody waits who may not have them yet, they are his.
+func (q *Queue) EnforceLimits() {
+	if !q.Limited() || q.settings.Overflow != queue.DropHead || q.Stalled {
+		return
+	}
+	q.admit()
+	atOnce := dropAtOnce
+	if q.settings.MaxLengthBytes.Set {
+		atOnce = 1 // what is left to drop depends on how long its body is
+	}
+	for {
+		var drop []queue.Item
+		q.env.Store.With(q.id, func(sq *queue.Queue) {
+			for len(drop) < atOnce && q.overflows(sq, uint64(len(drop))) {
+				it, ok := q.peek(sq)
+				if !ok {
+					return
+				}
+				q.take(it)
+				drop = append(drop, it)
+			}
+		})
+		for i := range drop {
+			q.discard(control.Dropped, drop[i])
+		}
+		if len(drop) < atOnce {
+			return
+		}
+	}
+}
+
+// Limited reports whether the queue has a length limit.
+func (q *Queue) Limited() bool {
+	return q.settings.MaxLength.Set || q.settings.MaxLengthBytes.Set
+}
+
+// overflows tells whether a queue is over its limits with so many messages fewer. Returned ones that wait count, as in
+// RabbitMQ, though only what is ready can go. The caller holds the state's lock.
+func (q *Queue) overflows(sq *queue.Queue, fewer uint64) bool {
+	s := q.settings
+	ready := seqs.Minus(q.ready(sq), fewer)
+	return ready > 0 && ((s.MaxLength.Set && ready+uint64(len(q.retries.until)) > uint64(max(s.MaxLength.N, 0))) ||
+		(s.MaxLengthBytes.Set && q.readyBytes(sq) > uint64(max(s.MaxLengthBytes.N, 0))))
+}
+
+// unackedReport is the last total of unacknowledged messages that was reported to the log. Only queues that reject
+// publishes on overflow report it: there, the state machine enforces the limit, which counts only ready messages.
+type unackedReport struct {
+	known           bool
+	messages, bytes uint64
+}
+
+// ReportsUnacked reports whether the state machine needs the unacknowledged totals of q.
+func (q *Queue) ReportsUnacked() bool {
+	return q.Limited() && q.settings.Overflow != queue.DropHead
+}
+
+// ReportUnacked adds the unacknowledged totals to the control batch, if they are needed and have changed.
+func (q *Queue) ReportUnacked() {
+	now := unackedReport{true, uint64(len(q.unacked)), q.unackedBytes}
+	if q.ReportsUnacked() && now != q.lastReported {
+		q.lastReported = now
+		q.env.Batch.Submit(queue.Held{Queue: q.id, Messages: now.messages, Bytes: now.bytes}, nil)
+	}
+}
+
+// sizeIfLimited reads a message's body size only if the queue has a byte limit.
+func (q *Queue) sizeIfLimited(ref queue.Ref) int {
+	if !q.settings.MaxLengthBytes.Set {
+		return control.UnknownBytes
+	}
+	return q.env.Store.BodySize(ref)
+}
+
+// readUnackedSizes reads the body sizes of the unacknowledged messages whose size was not needed before.
+func (q *Queue) readUnackedSizes() {
+	refs := make(map[uint64]queue.Ref)
+	q.env.Store.With(q.id, func(sq *queue.Queue) {
+		for _, seq := range slices.Sorted(maps.Keys(q.unacked)) {
+			if q.unacked[seq].bytes != control.UnknownBytes {
+				continue
+			}
+			if it, ok := sq.Lookup(seq); ok {
+				refs[seq] = it.Ref
+			}
+		}
+	})
+	for seq, ref := range refs {
+		h := q.unacked[seq]
+		h.bytes = q.env.Store.BodySize(ref)
+		q.unacked[seq] = h
+		q.unackedBytes += uint64(h.bytes)
+	}
+}

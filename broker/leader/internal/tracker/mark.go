@@ -1,0 +1,145 @@
+package tracker
+
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// markAhead is how many sequence numbers one queue.Mark command reserves.
+const markAhead = 4096
+
+// Mark decides the redelivered flag without a log entry for each delivery. The leader reserves sequence numbers in the
+// log before it delivers them, and its successor flags every reserved message. The invariants are:
+//
+//   - A message is delivered only while its number is at most reserved, and reserved never exceeds a committed mark.
+//   - At most one command that raises the mark is in flight.
+//   - Nothing is delivered while a command that lowers the mark is in flight.
+//   - overtaken <= delivered. These two, seenBefore and seen never decrease.
+type Mark struct {
+	reserved uint64
+	raising  bool
+	lowering int // the number of commands in flight
+
+	delivered  uint64 // the highest number that this or an earlier leader may have delivered
+	overtaken  uint64 // the highest number that was delivered out of order
+	seenBefore uint64 // all numbers up to this one get the flag, usually because of an earlier leader
+
+	// The highest number that a consumer may have seen belongs to a settled or an unacknowledged message. It falls when
+	// messages that no client has seen become ready again. The unacknowledged numbers above seen are therefore kept in
+	// order and removed lazily, so a lookup is cheap however many messages are unacknowledged.
+	seen   uint64   // the highest number that a consumer has settled
+	above  []uint64 // ascending; some are no longer unacknowledged
+	behind uint64   // highestSeen at the start of this pass, or 0 if it is not needed
+}
+
+// Covers reports whether seq is reserved.
+func (m *Mark) Covers(seq uint64) bool { return seq <= m.reserved }
+
+// BeginRaise returns a new mark to propose if seq is close to the end of the reservation.
+func (m *Mark) BeginRaise(seq uint64) (to uint64, ok bool) {
+	if m.raising || seq+markAhead/2 <= m.reserved {
+		return 0, false
+	}
+	m.raising = true
+	return seq + markAhead, true
+}
+
+// EndRaise records that the mark from BeginRaise is committed.
+func (m *Mark) EndRaise(to uint64) { m.raising, m.reserved = false, max(m.reserved, to) }
+
+// Raising reports whether a higher mark is in flight.
+func (m *Mark) Raising() bool { return m.raising }
+
+// BeginLower reports whether the given mark must be proposed. If so, deliveries must stop until EndLower.
+func (m *Mark) BeginLower(to uint64) bool {
+	if m.reserved == to && !m.raising {
+		return false
+	}
+	m.lowering++
+	return true
+}
+
+// EndLower records that a lower mark is committed. Further deliveries need a new reservation.
+func (m *Mark) EndLower(to uint64) {
+	m.lowering--
+	m.reserved = min(m.reserved, to)
+}
+
+// Lowering reports whether a lower mark is in flight.
+func (m *Mark) Lowering() bool { return m.lowering > 0 }
+
+// Overtaken reports whether any message was delivered out of order.
+func (m *Mark) Overtaken() bool { return m.overtaken > 0 }
+
+// Redelivered reports whether a client may have seen the message before.
+func (m *Mark) Redelivered(it *queue.Item) bool {
+	return it.Returned > 0 || it.Delivered || it.Seq <= m.seenBefore
+}
+
+// highestSeen returns the highest number that a consumer may have seen.
+func (m *Mark) highestSeen(unacked unackedMap) uint64 {
+	for n := len(m.above); n > 0 && m.above[n-1] > m.seen; n = len(m.above) {
+		if last := m.above[n-1]; unacked.has(last) {
+			return last
+		}
+		m.above = m.above[:n-1]
+	}
+	return m.seen
+}
+
+// addUnacked records that seq is unacknowledged.
+func (m *Mark) addUnacked(seq uint64, unacked unackedMap) {
+	if seq <= m.seen || seq <= m.overtaken {
+		return
+	}
+	if len(m.above) >= 2*len(unacked)+64 { // most of them are settled
+		m.above = slices.DeleteFunc(m.above, func(seq uint64) bool { return seq <= m.seen || !unacked.has(seq) })
+		if cap(m.above) > aboveKept && cap(m.above) > 4*len(m.above) { // it was large once
+			m.above = slices.Clone(m.above)
+		}
+	}
+	if n := len(m.above); n == 0 || m.above[n-1] < seq {
+		m.above = append(m.above, seq)
+		return
+	}
+	if at, known := slices.BinarySearch(m.above, seq); !known {
+		m.above = slices.Insert(m.above, at, seq)
+	}
+}
+
+// aboveKept is the capacity of above that is kept for reuse.
+const aboveKept = 1024
+
+// clearUnacked records that no message is unacknowledged.
+func (m *Mark) clearUnacked() {
+	m.above = m.above[:0]
+	if cap(m.above) > aboveKept {
+		m.above = nil
+	}
+}
+
+// FinalMark returns the lowest mark that lets the next leader flag every message that a client may have seen.
+//
+// Deliveries out of order leave messages below Mark.delivered that were never sent. The mark can exclude those above the
+// last delivery whose outcome the log may lack, because a settled message is gone and a requeued one has its own
+// count. Settlements that are not proposed yet are in the same entry as the Mark.
+func (q *Queue) FinalMark() uint64 {
+	if q.Mark.overtaken == 0 || q.Mark.overtaken < q.Mark.delivered {
+		return q.Mark.delivered
+	}
+	mark := q.Mark.seenBefore
+	for seq := range q.unacked {
+		mark = max(mark, seq)
+	}
+	for _, s := range q.env.Batch.Proposed() {
+		if s.Queue != q.id || s.Fate == control.DeadLettered {
+			continue
+		}
+		for _, r := range s.Ranges {
+			mark = max(mark, r.Last)
+		}
+	}
+	return min(mark, q.Mark.delivered)
+}

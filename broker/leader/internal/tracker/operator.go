@@ -1,0 +1,75 @@
+package tracker
+
+import (
+	"math"
+
+	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Delete removes a ready message at an operator's request.
+func (q *Queue) Delete(it queue.Item) {
+	q.gone[it.Seq] = false
+	q.discard(control.Deleted, it)
+}
+
+// BeginMove keeps a ready message from consumers while it is moved. This is not a delivery, so the mark is unaffected.
+func (q *Queue) BeginMove(it queue.Item, bytes int) {
+	if q.aside == nil {
+		q.aside = new(Holder)
+	}
+	q.unacked[it.Seq] = unackedMessage{holder: q.aside, bytes: bytes, priority: it.Priority}
+	q.env.Away.Add(1)
+	q.unackedBytes += uint64(bytes)
+	q.aside.count++
+}
+
+// EndMove removes a message that has arrived in its target, or makes it ready again. It returns false if the message
+// was not being moved.
+func (q *Queue) EndMove(it queue.Item, arrived bool) bool {
+	h, ok := q.removeUnacked(q.aside, it.Seq)
+	switch {
+	case !ok:
+	case arrived:
+		q.gone[it.Seq] = false
+		q.end(control.Moved, it.Seq, h.bytes)
+	default:
+		q.makeOneReady(it.Seq, it.Priority)
+	}
+	return ok
+}
+
+// Moving reports whether any message is being moved.
+func (q *Queue) Moving() bool { return q.aside != nil && q.aside.count > 0 }
+
+// BeginReplace takes a ready message that the caller replaces with a copy in a log entry of its own.
+func (q *Queue) BeginReplace(seq uint64) { q.gone[seq] = false }
+
+// EndReplace follows the commit of that entry, which has removed the given number of originals.
+func (q *Queue) EndReplace(originals []uint64, removed uint64) {
+	for _, seq := range originals {
+		delete(q.gone, seq)
+	}
+	q.settled += removed
+}
+
+// Purge removes the ready, delayed and scheduled messages. done receives their number after the commit.
+func (q *Queue) Purge(done func(count uint64)) {
+	purge := queue.Purge{Queue: q.id, Keep: q.UnackedRanges()}
+	q.retries = retries{}
+	var scheduled uint64
+	q.env.Store.With(q.id, func(sq *queue.Queue) {
+		purge.Through, scheduled = sq.NextSeq()-1, sq.Scheduled()
+	})
+	if scheduled > 0 {
+		purge.Through = math.MaxUint64 // a release may be ahead of this entry in the log
+		all := []queue.Range{{First: 1, Last: math.MaxUint64}}
+		q.env.Batch.Submit(queue.DropScheduled{Queue: q.id, As: queue.DiscardedPurged, Ranges: all}, func(a queue.Answer) { scheduled = a.Count })
+	}
+	q.env.Batch.Submit(purge, func(a queue.Answer) {
+		q.settled += a.Count
+		q.dropSettledRetries()
+		q.observer.Purged()
+		done(a.Count + scheduled)
+	})
+}

@@ -1,0 +1,130 @@
+package tracker
+
+import (
+	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/leader/internal/seqs"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// pins are the deliveries of one queue that transactions are settling. A pinned message stays unacknowledged until
+// its transaction ends, whatever happens to its consumer. It is therefore not redelivered, expired, dropped or
+// purged. Most queues have none, and their pins are nil.
+type pins struct {
+	// pending has a Key for each pinned message. Its value is the outcome that applies if the transaction aborts,
+	// or 0 while the consumer still holds the message.
+	pending map[uint64]control.Fate
+	// orphans holds the pinned messages that no consumer holds.
+	orphans Holder
+}
+
+// Pinned reports whether a transaction is settling seq.
+func (q *Queue) Pinned(seq uint64) bool {
+	if q.pins == nil {
+		return false
+	}
+	_, pinned := q.pins.pending[seq]
+	return pinned
+}
+
+// postponeOutcome takes a pinned message from its holder, and keeps the outcome until the transaction ends.
+func (q *Queue) postponeOutcome(by *Holder, seq uint64, f control.Fate) {
+	if q.Transfer(by, &q.pins.orphans, seq) {
+		q.pins.pending[seq] = f
+	}
+}
+
+// CheckHeld refuses a settlement unless the given edge still holds all its deliveries.
+func (q *Queue) CheckHeld(t *queue.TxSettlement, from Edge) queue.TxRefusal {
+	for seq := range seqs.All(t.Ranges) {
+		switch h := q.unacked[seq]; {
+		case q.Pinned(seq):
+			return queue.TxRefusal{Reason: queue.TxLocked, Queue: t.Queue}
+		case h.holder == nil || h.holder == q.aside || h.holder.Edge != from || h.returned != t.Returned:
+			return queue.TxRefusal{Reason: queue.TxRedelivered, Queue: t.Queue}
+		}
+	}
+	return queue.TxRefusal{}
+}
+
+func (q *Queue) needPins() *pins {
+	if q.pins == nil {
+		q.pins = &pins{pending: make(map[uint64]control.Fate)}
+	}
+	return q.pins
+}
+
+// Pin pins the deliveries of a settlement that has passed CheckHeld. It completes t with two facts that only the
+// leader knows: the body sizes, and whether a requeue counts toward the delivery limit.
+func (q *Queue) Pin(t *queue.TxSettlement) {
+	if t.Outcome == queue.TxRequeue && q.CountsReturns() {
+		t.Outcome = queue.TxFail
+	}
+	t.Bytes = 0
+	for seq := range seqs.All(t.Ranges) {
+		q.needPins().pending[seq] = 0
+		if size := q.unacked[seq].bytes; size == control.UnknownBytes || t.Bytes == queue.UnknownBytes {
+			t.Bytes = queue.UnknownBytes
+		} else {
+			t.Bytes += uint64(size)
+		}
+	}
+}
+
+// PinPrepared pins the deliveries of a settlement that an earlier leader prepared. They are requeued if it aborts.
+func (q *Queue) PinPrepared(t *queue.TxSettlement) {
+	for _, r := range t.Ranges {
+		q.Claim(&q.needPins().orphans, Span{First: r.First, Last: r.Last, Returned: t.Returned})
+	}
+	for seq := range seqs.All(t.Ranges) {
+		q.pins.pending[seq] = control.Interrupted
+	}
+	q.host.UnackedChanged()
+}
+
+// Unpin ends the pins of a settlement. After an abort, each delivery stays with its consumer or gets its postponed
+// outcome. After a commit, finish is called as if the outcomes had come from a control batch.
+func (q *Queue) Unpin(t *queue.TxSettlement, committed bool, finish func([]control.Settlement, []queue.Answer)) {
+	if q.pins == nil {
+		return
+	}
+	for seq := range seqs.All(t.Ranges) {
+		postponed := q.pins.pending[seq]
+		delete(q.pins.pending, seq)
+		if !committed && postponed != 0 {
+			q.Settle(&q.pins.orphans, seq, postponed)
+		}
+	}
+	if committed {
+		finish(q.settleApplied(t))
+	}
+	if len(q.pins.pending) == 0 {
+		q.pins = nil
+	}
+	q.host.UnackedChanged()
+	q.host.Schedule()
+}
+
+var txFates = [...]control.Fate{
+	queue.TxAck: control.Acked, queue.TxReject: control.Rejected, queue.TxRequeue: control.Requeued, queue.TxFail: control.Failed,
+}
+
+// settleApplied does the engine's bookkeeping for a settlement that the log has already applied. It takes the path
+// of an ordinary settlement, except that the resulting commands are not proposed.
+func (q *Queue) settleApplied(t *queue.TxSettlement) ([]control.Settlement, []queue.Answer) {
+	applied := q.env.Batch.Capture(func() {
+		for seq := range seqs.All(t.Ranges) {
+			if holder := q.unacked[seq].holder; holder != nil {
+				q.Settle(holder, seq, txFates[t.Outcome])
+			}
+		}
+	})
+	answers := make([]queue.Answer, len(applied))
+	for i, s := range applied {
+		answers[i].Count = uint64(s.Count)
+		if s.Fate.Returns() { // some may have reached the delivery limit
+			answers[i].Count = uint64(len(q.env.Store.Live(q.id, s.Ranges)))
+		}
+	}
+	q.lastReported.known = false // the state machine has lowered its totals
+	return applied, answers
+}

@@ -1,0 +1,134 @@
+package tracker
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/leader/internal/store"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+// Env is shared by all queues of an engine.
+type Env struct {
+	Store        *store.Reader
+	Batch        *control.Batch
+	Now          func() time.Time // the cluster time
+	Since        time.Time        // the cluster time at which this leader started
+	CountReturns bool             // see leader.Config
+	Away         atomic.Int64     // counts the unacknowledged and leaving messages of all queues
+
+	search search
+}
+
+// Host is the engine's side of one Queue.
+type Host interface {
+	// Schedule and ScheduleIn request another pass over the queue.
+	Schedule()
+	ScheduleIn(time.Duration)
+	// Count adds to the queue's statistics, and StatsChanged marks them as outdated.
+	Count(event stats.Event, n int)
+	StatsChanged()
+	// UnackedChanged requests a call of ReportUnacked before the next batch is proposed.
+	UnackedChanged()
+}
+
+// Observer lets a dispatcher keep its own index of the messages up to date.
+type Observer interface {
+	// Claiming is called before a holder resumes a delivery. If it returns false, the message stays ready.
+	Claiming(by *Holder, it queue.Item) bool
+	// Returning is called when a holder gives a message back, before that is committed.
+	Returning(seq uint64)
+	// Released follows Returning if no commit will, because no client has seen the message.
+	Released(seq uint64)
+	// Ready is called when a taken message is ready again.
+	Ready(seq uint64, priority uint8)
+	// Discarding is called before a ready message is removed without a delivery.
+	Discarding(f control.Fate, it queue.Item)
+	// Committed is called when a settlement has been applied.
+	Committed(s *control.Settlement)
+	// Purged is called when a purge has been applied.
+	Purged()
+}
+
+// Queue tracks the messages of one queue.
+type Queue struct {
+	Mark Mark
+	// Stalled is set by the dispatcher while a consumer waits for messages that cannot be delivered yet.
+	// The length limit is then suspended, and new messages get ExpiryGrace.
+	Stalled bool
+
+	env        *Env
+	host       Host
+	observer   Observer
+	outOfOrder bool // the observer passes over ready messages
+	id         queue.ID
+	settings   *queue.Settings
+	next       uint64 // lower numbers were applied at the last Sync
+
+	readyIndex
+	deliveries
+	settlements
+	retries retries
+	expiry  expiryState
+	head    head
+}
+
+// New starts tracking sq. Earlier leaders may have delivered the numbers up to seenBefore. The caller keeps settings
+// up to date, and must call Sync and Observe first.
+func New(env *Env, host Host, sq *queue.Queue, settings *queue.Settings, seenBefore uint64) *Queue {
+	q := &Queue{env: env, host: host, id: sq.ID(), settings: settings, Mark: Mark{delivered: seenBefore, seenBefore: seenBefore}}
+	q.unacked, q.gone = make(map[uint64]unackedMessage), make(map[uint64]bool)
+	q.settled = sq.NextSeq() - 1 - sq.Messages()
+	q.expiry.fresh = sq.NextSeq() // no consumer was waiting for the existing messages
+	return q
+}
+
+// Observe replaces the observer. outOfOrder says whether it uses DeliverOutOfOrder.
+func (q *Queue) Observe(o Observer, outOfOrder bool) {
+	if outOfOrder && !q.outOfOrder {
+		q.IndexLeaving() // its scan starts below the cursor
+	}
+	q.observer, q.outOfOrder = o, outOfOrder
+}
+
+// Sync catches up with the applied log entries.
+func (q *Queue) Sync(sq *queue.Queue) {
+	q.next = sq.NextSeq()
+	if ranked := q.needsPriorities(sq); ranked != q.hasPriorities || q.maxPriority != q.settings.MaxPriority {
+		q.hasPriorities = ranked
+		q.reorder(sq)
+	}
+	q.Mark.reserved = max(q.Mark.reserved, sq.Mark())
+	q.expiry.timed = sq.Timed()
+}
+
+// Reconfigure applies changed settings to the existing messages.
+func (q *Queue) Reconfigure(before *queue.Settings) {
+	if before.MessageTTL != q.settings.MessageTTL || before.Name != q.settings.Name {
+		q.expiry.restart()
+	}
+	if !before.MaxLengthBytes.Set && q.settings.MaxLengthBytes.Set {
+		q.readUnackedSizes()
+	}
+	q.lastReported.known = false
+	q.head = head{trimming: q.head.trimming}
+}
+
+// Close removes a deleted queue's messages from Env.Away.
+func (q *Queue) Close() { q.env.Away.Add(-int64(len(q.unacked) + q.leaving)) }
+
+// Next returns the queue's next sequence number as of the last Sync.
+func (q *Queue) Next() uint64 { return q.next }
+
+// Taken reports whether seq is being settled, is held by a consumer, or is waiting for a delayed requeue.
+func (q *Queue) Taken(seq uint64) bool {
+	if q.IsUnacked(seq) || q.retries.waits(seq) {
+		return true
+	}
+	_, gone := q.gone[seq]
+	return gone
+}
+
+func (q *Queue) until(t time.Time) time.Duration { return t.Sub(q.env.Now()) }

@@ -1,0 +1,251 @@
+package tracker
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/leader/internal/seqs"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// readyIndex orders the ready messages. Each of them is either above cursor or in heap. Without priorities, the heap
+// holds only requeued messages, so a backlog costs no memory. With priorities, admit moves every message into it.
+// Entries of taken and removed messages are dropped when they are reached.
+type readyIndex struct {
+	cursor        uint64
+	heap          seqs.Heap[Key]
+	hasPriorities bool
+	maxPriority   uint8 // the setting with which the keys in heap were computed
+}
+
+// Key is a position in the order of delivery: the inverted priority, followed by a 56-bit sequence number.
+type Key uint64
+
+const seqBits = 56
+
+// Before reports whether k is delivered before o.
+func (k Key) Before(o Key) bool { return k < o }
+
+// Seq returns the sequence number.
+func (k Key) Seq() uint64 { return uint64(k) & (1<<seqBits - 1) }
+
+// key returns a message's position in the heap.
+func (q *Queue) key(seq uint64, priority uint8) Key {
+	return Key(uint64(q.maxPriority-min(priority, q.maxPriority))<<seqBits | seq)
+}
+
+// Order is a message's position in the order of delivery.
+func (q *Queue) Order(seq uint64, priority uint8) Key {
+	if q.hasPriorities {
+		return q.key(seq, priority)
+	}
+	return Key(seq)
+}
+
+// HasPriorities reports whether ready messages are currently ordered by priority.
+func (q *Queue) HasPriorities() bool { return q.hasPriorities }
+
+// rankedAtOnce is the longest backlog that is sorted because one message with a priority has arrived.
+const rankedAtOnce = 1 << 20
+
+// needsPriorities reports whether messages must be ordered by priority. Every quorum queue supports priorities, but
+// sorting costs memory and time per message. It therefore starts with the first message that has a priority, and ends
+// when the sorted messages are gone. A long backlog without priorities is first delivered in FIFO order.
+func (q *Queue) needsPriorities(sq *queue.Queue) bool {
+	switch {
+	case q.settings.MaxPriority == 0 || !q.settings.Quorum:
+		return q.settings.MaxPriority > 0
+	case q.hasPriorities:
+		return sq.Ranked() || len(q.unacked)+len(q.heap) > 0
+	}
+	return sq.Ranked() && sq.Messages() <= rankedAtOnce
+}
+
+// reorder rebuilds the heap after priorities were turned on or off.
+func (q *Queue) reorder(sq *queue.Queue) {
+	q.maxPriority = q.settings.MaxPriority
+	q.Mark.above = slices.Sorted(maps.Keys(q.unacked))
+	old := q.heap
+	q.heap = nil
+	for _, k := range old {
+		if it, ok := sq.Lookup(k.Seq()); ok {
+			q.heap.Push(q.key(it.Seq, it.Priority))
+		}
+	}
+}
+
+// admitAtOnce is how many messages of a priority queue are scanned while the state is locked.
+const admitAtOnce = 4096
+
+// admit moves the new messages of a priority queue into the heap.
+func (q *Queue) admit() {
+	if !q.hasPriorities {
+		return
+	}
+	more := true
+	for more {
+		more = false
+		q.env.Store.With(q.id, func(sq *queue.Queue) { more = !q.admitSome(sq) })
+	}
+}
+
+// admitSome does one step of admit. It returns false if more messages are left.
+func (q *Queue) admitSome(sq *queue.Queue) bool {
+	for range admitAtOnce {
+		it, ok := sq.After(q.cursor)
+		if !ok {
+			return true
+		}
+		if !q.Taken(it.Seq) {
+			q.heap.Push(q.key(it.Seq, it.Priority))
+		}
+		q.cursor = it.Seq
+	}
+	return false
+}
+
+// BeginPass must precede the calls of TakeNext in each pass over the queue.
+func (q *Queue) BeginPass() {
+	q.admit()
+	q.Mark.behind = 0
+	if len(q.heap) > 0 && !q.hasPriorities {
+		q.Mark.behind = q.Mark.highestSeen(q.unacked)
+	}
+}
+
+// peek finds the next ready message: the lowest number that was requeued or never delivered, at the highest
+// priority. It does not remove the message; see take. The caller holds the state's lock.
+func (q *Queue) peek(sq *queue.Queue) (queue.Item, bool) {
+	for len(q.heap) > 0 {
+		seq := q.heap[0].Seq()
+		if it, ok := sq.Lookup(seq); ok && !q.Taken(seq) && !q.Postponed(&it) {
+			return it, true
+		}
+		q.heap.Pop() // settled meanwhile: purged, expired, or answered by an earlier holder
+	}
+	for !q.hasPriorities {
+		it, ok := sq.After(q.cursor)
+		if !ok {
+			return it, false
+		}
+		if !q.Taken(it.Seq) && !q.Postponed(&it) {
+			return it, true
+		}
+		q.cursor = it.Seq
+	}
+	return queue.Item{}, false
+}
+
+// take moves past the message that peek returned.
+func (q *Queue) take(it queue.Item) {
+	if len(q.heap) == 0 || q.heap[0].Seq() != it.Seq {
+		q.cursor = it.Seq
+		return
+	}
+	for len(q.heap) > 0 && q.heap[0].Seq() == it.Seq { // twice when it was claimed from there, and returned
+		q.heap.Pop()
+	}
+}
+
+// search holds the state of one search for the next message. It is reused, because it runs for every delivery.
+type search struct {
+	q       *Queue
+	it      queue.Item
+	ok      bool
+	expired []queue.Item
+	run     func(*queue.Queue) // in, bound once
+}
+
+// TakeNext finds the next ready message, and expires the overdue ones before it. If the mark covers the message, it is
+// removed from the index, and the caller must pass it to Deliver or PutBack.
+func (q *Queue) TakeNext() (queue.Item, bool) {
+	f := &q.env.search
+	if f.run == nil {
+		f.run = f.in
+	}
+	f.q, f.ok, f.expired = q, false, f.expired[:0]
+	q.env.Store.With(q.id, f.run)
+	for i := range f.expired {
+		q.discard(control.Expired, f.expired[i])
+	}
+	return f.it, f.ok
+}
+
+func (f *search) in(sq *queue.Queue) {
+	q := f.q
+	f.it, f.ok = q.peek(sq)
+	for f.ok && q.expiresNow(&f.it) {
+		q.take(f.it)
+		f.expired = append(f.expired, f.it)
+		f.it, f.ok = q.peek(sq)
+	}
+	if f.ok && q.Mark.Covers(f.it.Seq) {
+		q.take(f.it)
+		q.Mark.delivered = max(q.Mark.delivered, f.it.Seq)
+	}
+}
+
+// PutBack makes a message ready again.
+func (q *Queue) PutBack(seq uint64, priority uint8) {
+	if seq <= q.cursor { // otherwise the cursor will reach it
+		q.heap.Push(q.key(seq, priority))
+	}
+	q.observer.Ready(seq, priority)
+}
+
+// makeReady returns messages to their original positions, or expires them if their TTL has passed.
+func (q *Queue) makeReady(ranges []queue.Range) {
+	if !q.hasPriorities && !q.hasTTL() {
+		for _, r := range ranges {
+			for seq := r.First; seq <= r.Last; seq++ {
+				q.PutBack(seq, 0)
+			}
+		}
+		return
+	}
+	now := q.env.Now().UnixNano()
+	for _, it := range q.env.Store.Live(q.id, ranges) {
+		if !it.Deadline.IsZero() && q.expiry.over(it.Seq, it.Deadline.UnixNano(), now, false) {
+			q.discard(control.Expired, it)
+			continue
+		}
+		q.PutBack(it.Seq, it.Priority)
+	}
+}
+
+// makeOneReady is makeReady for one message whose priority is known.
+func (q *Queue) makeOneReady(seq uint64, priority uint8) {
+	if q.hasTTL() {
+		q.makeReady([]queue.Range{{First: seq, Last: seq}})
+	} else {
+		q.PutBack(seq, priority)
+	}
+	q.host.Schedule()
+}
+
+// Backlog estimates the number of ready messages without locking the state.
+func (q *Queue) Backlog() uint64 { return seqs.Minus(q.next, q.cursor+1) + uint64(len(q.heap)) }
+
+// SpareEntries is how many obsolete entries an index of ready messages may have, in addition to one per message.
+const SpareEntries = 1024
+
+// TrimReady removes the messages that were taken out of order from q.heap, where nothing else may ever reach them.
+func (q *Queue) TrimReady() {
+	if len(q.heap) == 0 {
+		return
+	}
+	q.env.Store.With(q.id, func(sq *queue.Queue) {
+		obsolete := func(k Key) bool {
+			_, live := sq.Lookup(k.Seq())
+			return !live || q.Taken(k.Seq())
+		}
+		if uint64(len(q.heap)) > 2*sq.Messages()+SpareEntries {
+			slices.Sort(q.heap) // a sorted slice is a heap
+			q.heap = slices.Clone(slices.DeleteFunc(slices.Compact(q.heap), obsolete))
+		}
+		for n := 0; n < admitAtOnce && len(q.heap) > 0 && obsolete(q.heap[0]); n++ {
+			q.heap.Pop()
+		}
+	})
+}

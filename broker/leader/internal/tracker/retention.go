@@ -1,0 +1,54 @@
+package tracker
+
+import (
+	"github.com/warrenmq/warren/broker/leader/internal/seqs"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// defaultSegment is RabbitMQ's stream-max-segment-size-bytes.
+const defaultSegment = 500_000_000
+
+// head is what a leader knows of the front of a stream.
+type head struct {
+	queue.Head
+	known    bool
+	trimming bool // a Purge of the head is in flight
+}
+
+// EnforceRetention lets the head of a stream go when what is left is as long as the stream may
+// be, or when all of it is as old. What is behind it is never less than an entry.
+func (q *Queue) EnforceRetention() {
+	s := q.settings
+	if q.head.trimming || (!s.MaxLengthBytes.Set && !s.MaxAge.Set) {
+		return
+	}
+	segment := int64(defaultSegment)
+	if s.SegmentBytes.Set {
+		segment = max(s.SegmentBytes.N, 0)
+	}
+	var rest uint64
+	q.env.Store.With(q.id, func(sq *queue.Queue) {
+		if !q.head.known {
+			q.head.Head, q.head.known = sq.Head(uint64(segment))
+		}
+		rest = seqs.Minus(sq.Bytes(), q.head.Bytes)
+	})
+	if !q.head.known {
+		return
+	}
+	if !s.MaxLengthBytes.Set || rest < uint64(max(s.MaxLengthBytes.N, 1)) {
+		if !s.MaxAge.Set {
+			return
+		}
+		if left := q.until(q.head.Newest.Add(Milliseconds(s.MaxAge))); left > 0 {
+			q.host.ScheduleIn(left)
+			return
+		}
+	}
+	q.head.trimming = true
+	q.env.Batch.Submit(queue.Purge{Queue: q.id, Through: q.head.Last}, func(a queue.Answer) {
+		q.head = head{}
+		q.settled += a.Count
+		q.host.Schedule()
+	})
+}

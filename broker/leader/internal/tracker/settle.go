@@ -1,0 +1,168 @@
+package tracker
+
+import (
+	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/leader/internal/seqs"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/stats"
+)
+
+// settlements accounts for the leaving messages of a queue.
+type settlements struct {
+	// gone indexes the leaving messages that could otherwise be taken again. The value is true for a requeue.
+	// Plain acknowledgements below the cursor are omitted for speed, until IndexLeaving adds them.
+	gone     map[uint64]bool
+	gonePeak int // see seqs.Shrink
+
+	leaving      int
+	leavingBytes uint64 // the sum of the known body sizes
+	returning    int    // the requeues among the leaving messages
+	ended        uint64 // the removals that this leader has decided since the count was reset; see away
+	settled      uint64 // the state's count of removed messages, without those in ended
+}
+
+// Leaving reports whether any settlement is not known to be applied.
+func (q *Queue) Leaving() bool { return q.leaving > 0 }
+
+// Returning reports whether any requeue is not known to be applied.
+func (q *Queue) Returning() bool { return q.returning > 0 }
+
+// IsReturning reports whether seq has a requeue in flight.
+func (q *Queue) IsReturning(seq uint64) bool { return q.gone[seq] }
+
+// Ending reports whether seq has a settlement in flight that removes it from the queue.
+func (q *Queue) Ending(seq uint64) bool {
+	returns, gone := q.gone[seq]
+	return gone && !returns
+}
+
+// Settle applies a consumer's outcome to one unacknowledged delivery.
+func (q *Queue) Settle(by *Holder, seq uint64, f control.Fate) {
+	if q.Pinned(seq) {
+		q.postponeOutcome(by, seq, f)
+		return
+	}
+	h, ok := q.removeUnacked(by, seq)
+	if !ok {
+		return
+	}
+	if f.Returns() || f == control.Unseen {
+		q.observer.Returning(seq)
+	}
+	if f == control.Unseen {
+		q.unseen(seq, h)
+		return
+	}
+	q.Mark.seen = max(q.Mark.seen, seq)
+	if f == control.Requeued && q.CountsReturns() {
+		f = control.Failed
+	}
+	if f.Returns() {
+		q.returning++
+	}
+	if f == control.Acked {
+		q.host.Count(stats.Ack, 1)
+	}
+	if h.claimed {
+		q.gone[seq] = f.Returns()
+	}
+	q.end(f, seq, h.bytes)
+}
+
+// SettleAll applies one outcome to all messages of a holder.
+func (q *Queue) SettleAll(by *Holder, f control.Fate) {
+	for _, seq := range q.unackedBy(by) {
+		q.Settle(by, seq, f)
+	}
+}
+
+// CountsReturns reports whether every return counts as a failed delivery in q.
+func (q *Queue) CountsReturns() bool {
+	return q.settings.Counting == queue.CountReturns || (q.settings.Counting == queue.CountByDefault && q.env.CountReturns)
+}
+
+// unseen makes a message ready again that never reached a client.
+func (q *Queue) unseen(seq uint64, h unackedMessage) {
+	if q.hasPriorities && seq > q.Mark.overtaken { // others of its priority may have gone out since
+		q.Mark.seenBefore = max(q.Mark.seenBefore, seq)
+	}
+	q.observer.Released(seq)
+	q.makeOneReady(seq, h.priority)
+	q.host.UnackedChanged()
+}
+
+// end adds the outcome of a taken message to the control batch.
+func (q *Queue) end(f control.Fate, seq uint64, bytes int) {
+	if seq > q.cursor || q.hasTTL() || f.Returns() || q.outOfOrder { // an edge whose stream breaks now still holds what it returned
+		q.gone[seq] = f.Returns()
+	}
+	q.host.StatsChanged()
+	q.leaving++
+	q.env.Away.Add(1)
+	if !f.Returns() {
+		q.ended++
+	}
+	q.leavingBytes += uint64(max(bytes, 0))
+	q.env.Batch.Settle(q.id, f, seq, bytes)
+}
+
+// discard removes a ready message without delivering it.
+func (q *Queue) discard(f control.Fate, it queue.Item) {
+	bytes := q.sizeIfLimited(it.Ref)
+	q.observer.Discarding(f, it)
+	q.end(f, it.Seq, bytes)
+}
+
+// Committed finishes a settlement that the log has applied to the given number of messages.
+func (q *Queue) Committed(s *control.Settlement, applied uint64) {
+	q.leaving -= s.Count
+	q.env.Away.Add(-int64(s.Count))
+	q.leavingBytes -= s.Bytes
+	if missing := uint64(s.Count) - applied; s.Fate.Returns() {
+		q.settled += missing // they reached the delivery limit
+	} else {
+		q.ended -= min(missing, q.ended) // they were settled before
+	}
+	if len(q.gone) > 0 {
+		q.gonePeak = max(q.gonePeak, len(q.gone))
+		for _, r := range s.Ranges {
+			for seq := r.First; seq <= r.Last; seq++ {
+				delete(q.gone, seq)
+			}
+		}
+		q.gone = seqs.Shrink(q.gone, &q.gonePeak)
+	}
+	q.observer.Committed(s)
+	switch {
+	case s.Fate.Returns():
+		q.returning -= s.Count
+		if q.postpones(s.Fate) {
+			q.postpone(s.Ranges)
+		} else {
+			q.makeReady(s.Ranges)
+		}
+		q.host.Schedule()
+	case q.hasTTL() || q.Limited() || q.Stalled: // something may have waited for it
+		q.host.Schedule()
+	}
+}
+
+// IndexLeaving makes Taken report every leaving message. Call it before taking messages below the cursor.
+func (q *Queue) IndexLeaving() {
+	if q.leaving == 0 {
+		return
+	}
+	for _, s := range q.env.Batch.Uncommitted() {
+		q.IndexSettlement(&s)
+	}
+}
+
+// IndexSettlement is IndexLeaving for one uncommitted settlement.
+func (q *Queue) IndexSettlement(s *control.Settlement) {
+	if s.Queue != q.id || s.Fate == control.DeadLettered {
+		return
+	}
+	for seq := range seqs.All(s.Ranges) {
+		q.gone[seq] = s.Fate.Returns()
+	}
+}

@@ -1,0 +1,54 @@
+package tracker
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// SuspendExpiry keeps messages from expiring until ResumeExpiry, because the settings may be outdated.
+func (q *Queue) SuspendExpiry() { q.expiry.suspended = true }
+
+// untilVerified is the time in retries.until of a message that waits for the settings to be verified.
+const untilVerified = math.MaxInt64
+
+// holdOverdue sets a message aside if it has passed a TTL that is not verified yet, and reports whether it did.
+// Such a message may neither be delivered nor expire.
+func (q *Queue) holdOverdue(it *queue.Item) bool {
+	if it.Deadline.IsZero() || !q.hasTTL() || !q.expiry.overdue(it.Seq, it.Deadline.UnixNano(), q.env.Now().UnixNano(), true) {
+		return false
+	}
+	if q.retries.until == nil {
+		q.retries.until = make(map[uint64]int64)
+	}
+	q.retries.until[it.Seq] = untilVerified
+	return true
+}
+
+// ResumeExpiry ends the suspension. The messages that holdOverdue has set aside expire or become ready, oldest first.
+func (q *Queue) ResumeExpiry() {
+	var held []queue.Range
+	q.expiry.suspended = false
+	for seq, until := range q.retries.until {
+		if until == untilVerified {
+			delete(q.retries.until, seq)
+			held = append(held, queue.Range{First: seq, Last: seq})
+		}
+	}
+	slices.SortFunc(held, func(a, b queue.Range) int { return cmp.Compare(a.First, b.First) })
+	q.makeReady(held)
+}
+
+// BeginRevision keeps messages from expiring while a change of the settings is in flight.
+func (q *Queue) BeginRevision() { q.expiry.revising++ }
+
+// EndRevision follows the commit of that change.
+func (q *Queue) EndRevision() {
+	q.expiry.revising--
+	q.expiry.restart()
+}
+
+// Revising reports whether a BeginRevision has not ended yet.
+func (q *Queue) Revising() bool { return q.expiry.revising > 0 }

@@ -1,0 +1,188 @@
+package tracker
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/leader/internal/seqs"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Edge is a leader.EdgeID.
+type Edge struct {
+	Node  string
+	Epoch uint64
+}
+
+// Holder is an owner of unacknowledged messages, usually a subscription. Its address is its identity.
+type Holder struct {
+	Tag   string // the consumer tag
+	Edge  Edge
+	count int
+}
+
+// Unacked returns the number of messages that h holds.
+func (h *Holder) Unacked() int { return h.count }
+
+// Span is a leader.Span.
+type Span struct {
+	First, Last uint64
+	Returned    uint32
+}
+
+// deliveries are the unacknowledged messages of a queue.
+type deliveries struct {
+	unacked      unackedMap
+	unackedBytes uint64  // the sum of the known body sizes
+	unackedPeak  int     // see seqs.Shrink
+	aside        *Holder // holds the messages that an operator is moving; nil before the first move
+	pins         *pins
+	lastReported unackedReport
+}
+
+type unackedMap map[uint64]unackedMessage
+
+func (m unackedMap) has(seq uint64) bool { return m[seq].holder != nil }
+
+type unackedMessage struct {
+	holder   *Holder
+	bytes    int    // the body size, or control.UnknownBytes
+	returned uint32 // identifies the delivery; see leader.Span
+	priority uint8
+	claimed  bool // it did not come from TakeNext, so it may still be in the ready index
+}
+
+// Deliver gives a message from TakeNext to a holder, or settles it if noAck is set. It returns the redelivered flag.
+func (q *Queue) Deliver(to *Holder, it *queue.Item, bytes int, noAck bool) bool {
+	m := &q.Mark
+	if noAck {
+		m.seen = max(m.seen, it.Seq)
+		q.end(control.Acked, it.Seq, bytes)
+	} else {
+		q.addUnacked(it.Seq, unackedMessage{holder: to, bytes: bytes, returned: it.Returned, priority: it.Priority})
+	}
+	// First deliveries must be in queue order. A message that was lost in transit is therefore also flagged if later
+	// ones have been delivered since.
+	return m.Redelivered(it) || (it.Seq < m.behind && it.Seq > m.overtaken)
+}
+
+// DeliverOutOfOrder is Deliver for any ready message that the mark covers.
+func (q *Queue) DeliverOutOfOrder(to *Holder, it *queue.Item, bytes int, noAck bool) bool {
+	m := &q.Mark
+	m.delivered, m.overtaken = max(m.delivered, it.Seq), max(m.overtaken, it.Seq)
+	if noAck {
+		q.end(control.Acked, it.Seq, bytes)
+	} else {
+		q.addUnacked(it.Seq, unackedMessage{holder: to, bytes: bytes, returned: it.Returned, priority: it.Priority, claimed: true})
+	}
+	return m.Redelivered(it)
+}
+
+// Claim records deliveries that an edge reports when it resumes. It skips those that have been settled, requeued or
+// delivered to another holder since.
+func (q *Queue) Claim(by *Holder, span Span) {
+	for _, it := range q.env.Store.Live(q.id, []queue.Range{{First: span.First, Last: span.Last}}) {
+		if it.Returned > span.Returned || q.Taken(it.Seq) { // the count is lower if the group has lost the end of its log
+			continue
+		}
+		if q.observer.Claiming(by, it) {
+			q.addUnacked(it.Seq, unackedMessage{holder: by, bytes: q.sizeIfLimited(it.Ref), returned: span.Returned, priority: it.Priority, claimed: true})
+		}
+	}
+}
+
+// Transfer moves a message to another holder. It returns false if from does not hold it.
+func (q *Queue) Transfer(from, to *Holder, seq uint64) bool {
+	h, ok := q.removeUnacked(from, seq)
+	if ok {
+		h.holder = to
+		q.addUnacked(seq, h)
+	}
+	return ok
+}
+
+func (q *Queue) addUnacked(seq uint64, h unackedMessage) {
+	before := len(q.unacked)
+	q.unacked[seq] = h
+	q.env.Away.Add(int64(len(q.unacked) - before))
+	if !q.hasPriorities {
+		q.Mark.addUnacked(seq, q.unacked)
+	}
+	q.unackedBytes += uint64(max(h.bytes, 0))
+	h.holder.count++
+}
+
+// removeUnacked takes seq from a holder. It returns false if the holder does not have it.
+func (q *Queue) removeUnacked(by *Holder, seq uint64) (h unackedMessage, ok bool) {
+	h = q.unacked[seq]
+	if h.holder != by {
+		return unackedMessage{}, false
+	}
+	q.unackedPeak = max(q.unackedPeak, len(q.unacked))
+	delete(q.unacked, seq)
+	q.env.Away.Add(-1)
+	q.unacked = seqs.Shrink(q.unacked, &q.unackedPeak)
+	if len(q.unacked) == 0 {
+		q.Mark.clearUnacked()
+	}
+	q.unackedBytes -= uint64(max(h.bytes, 0))
+	by.count--
+	return h, true
+}
+
+// IsUnacked reports whether seq has a holder.
+func (q *Queue) IsUnacked(seq uint64) bool { return q.unacked.has(seq) }
+
+// HolderOf returns the holder of seq, or nil.
+func (q *Queue) HolderOf(seq uint64) *Holder { return q.unacked[seq].holder }
+
+// EachUnacked calls f for each delivery in span that the holder has not settled yet.
+func (q *Queue) EachUnacked(by *Holder, span Span, f func(seq uint64)) {
+	visit := func(seq uint64) {
+		if h := q.unacked[seq]; h.holder == by && h.returned == span.Returned {
+			f(seq)
+		}
+	}
+	if span.Last-span.First < uint64(len(q.unacked)) {
+		for n := range span.Last - span.First + 1 {
+			visit(span.First + n)
+		}
+		return
+	}
+	for _, seq := range q.unackedBy(by) { // the span is wider than the number of unacknowledged messages
+		if span.First <= seq && seq <= span.Last {
+			visit(seq)
+		}
+	}
+}
+
+// unackedBy lists the messages of a holder, in order.
+func (q *Queue) unackedBy(by *Holder) []uint64 {
+	if by.count == 0 {
+		return nil
+	}
+	list := make([]uint64, 0, by.count)
+	for seq, h := range q.unacked {
+		if h.holder == by {
+			list = append(list, seq)
+		}
+	}
+	slices.Sort(list)
+	return list
+}
+
+// UnackedRanges lists all unacknowledged messages, in order.
+func (q *Queue) UnackedRanges() []queue.Range {
+	ranges := make([]queue.Range, 0, len(q.unacked))
+	for _, seq := range slices.Sorted(maps.Keys(q.unacked)) {
+		ranges = seqs.Append(ranges, seq)
+	}
+	return ranges
+}
+
+// Delivered lists the unacknowledged messages in order, except those that an operator is moving.
+func (q *Queue) Delivered() []queue.Item {
+	items := q.env.Store.Live(q.id, q.UnackedRanges())
+	return slices.DeleteFunc(items, func(it queue.Item) bool { return q.HolderOf(it.Seq) == q.aside })
+}

@@ -1,0 +1,201 @@
+package txn
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader/internal/control"
+	"github.com/warrenmq/warren/broker/leader/internal/loop"
+	"github.com/warrenmq/warren/broker/leader/internal/store"
+	"github.com/warrenmq/warren/broker/leader/internal/tracker"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Request is a leader.TxRequest.
+type Request struct {
+	Command  queue.Tx
+	Messages []byte
+	From     tracker.Edge
+}
+
+// Host is the engine's side of a Manager.
+type Host interface {
+	// Queue returns the messages of a queue, or nil if it is deleted.
+	Queue(id queue.ID) *tracker.Queue
+	// Unpin calls q.Unpin, unless the queue has been removed.
+	Unpin(q *tracker.Queue, t *queue.TxSettlement, committed bool)
+	// Transact applies a step and waits for its result. It is called on other goroutines.
+	Transact(ctx context.Context, step queue.Tx) error
+}
+
+// Peers is leader.TxPeers.
+type Peers interface {
+	Resolve(ctx context.Context, primary queue.TxTarget, id queue.TxID) (committed bool, err error)
+	Finish(ctx context.Context, participant queue.TxTarget, id queue.TxID) error
+}
+
+// boundedLog is a Log in memory, which may have to delay new messages.
+type boundedLog interface {
+	// HasRoom reports whether a transaction may add a batch of this size now.
+	HasRoom(bytes int) bool
+}
+
+var errNoRoom = errors.New("the memory for transient queues is full")
+
+// Manager holds the transactions of one log. Set its exported fields, then call Start.
+type Manager struct {
+	Loop  *loop.Loop
+	Log   store.Log
+	Store *store.Reader
+	Batch *control.Batch
+	Host  Host
+	Peers Peers // nil disables recovery
+
+	// parts are the parts that are prepared, or whose TxCommit or TxPrepare is in flight.
+	parts map[queue.TxID]*part
+	// queued has a key for each transaction with a step in flight. Its value lists the steps that follow.
+	queued map[queue.TxID][]func()
+
+	recovery recovery
+}
+
+// part is a part of a transaction whose deliveries are pinned.
+type part struct {
+	settlements []queue.TxSettlement
+	queues      []*tracker.Queue // one for each settlement; nil if the queue is deleted
+	heard       time.Time        // when the coordinator last showed that it is running
+}
+
+// KeepPrepared records that the coordinator of a prepared part is still running.
+func (m *Manager) KeepPrepared(id queue.TxID) {
+	if p := m.parts[id]; p != nil {
+		p.heard = time.Now()
+	}
+}
+
+// Step proposes a step, after the transaction's earlier steps. Every result comes from the log, even a refusal
+// that the engine decides: it may be a deposed leader, and its successor may have committed the transaction.
+func (m *Manager) Step(r Request, done func(queue.TxResult, error)) {
+	id := r.Command.ID
+	if steps, busy := m.queued[id]; busy {
+		m.queued[id] = append(steps, func() { m.Step(r, done) })
+		return
+	}
+	batch, err := m.entry(r)
+	if err != nil {
+		done(queue.TxResult{}, err)
+		return
+	}
+	m.queued[id] = nil
+	m.Log.Propose(batch, func(answers []queue.Answer, err error) {
+		m.Loop.Post(func() {
+			if err != nil {
+				m.Loop.Fail(err) // the next engine finds the outcome in the log
+				return
+			}
+			m.stepApplied(id, answers[0].Tx.Status)
+			done(answers[0].Tx, nil)
+			steps := m.queued[id]
+			delete(m.queued, id)
+			for _, step := range steps {
+				step()
+			}
+		})
+	})
+}
+
+// entry returns the log entry for a step. For a new part, it pins the part's deliveries.
+func (m *Manager) entry(r Request) ([]byte, error) {
+	c := r.Command
+	switch {
+	case c.Step == queue.TxFinish:
+		messages, err := m.preparedMessages(c.ID)
+		return queue.EncodeMixed(messages, c), err
+	case c.Step != queue.TxCommit && c.Step != queue.TxPrepare:
+		return queue.EncodeCommands(c), nil
+	case m.parts[c.ID] != nil: // a repeated TxPrepare only reads the state
+		c.Step, c.Settlements = queue.TxForget, nil
+		return queue.EncodeCommands(c), nil
+	}
+	if log, ok := m.Log.(boundedLog); ok && len(r.Messages) > 0 && !log.HasRoom(len(r.Messages)) {
+		return nil, errNoRoom
+	}
+	c.Refusal = m.checkHeld(r)
+	if c.Refusal.Reason != 0 {
+		c.Step, c.Peers, c.Settlements = queue.TxAbort, nil, nil
+		return queue.EncodeCommands(c), nil
+	}
+	c.Settlements = slices.Clone(c.Settlements) // Pin completes them
+	m.addPart(c.ID, c.Settlements, (*tracker.Queue).Pin)
+	return queue.EncodeMixed(r.Messages, c), nil
+}
+
+// preparedMessages copies the messages of a prepared part into a new batch. A queue's messages must be in the order
+// of the log, and other messages may have been appended since the part was prepared.
+func (m *Manager) preparedMessages(id queue.TxID) ([]byte, error) {
+	var p *queue.PreparedPart
+	m.Log.Locked(func(s *queue.State) { p = s.PreparedPart(id) })
+	if p == nil || len(p.Sections) == 0 {
+		return nil, nil
+	}
+	var b queue.Builder
+	for _, s := range p.Sections {
+		for i := range s.Count {
+			encoded, err := m.Log.Encoded(queue.Ref{Index: p.Index, Ordinal: s.First + i})
+			if err == nil {
+				err = b.AddEncoded(s.Queues, encoded)
+			}
+			if err != nil {
+				m.Store.Fail(err, "entry", p.Index)
+				return nil, err
+			}
+		}
+	}
+	return b.SealCarried(), nil
+}
+
+// stepApplied settles or releases the pinned deliveries of a part that has ended.
+func (m *Manager) stepApplied(id queue.TxID, status queue.TxStatus) {
+	m.watch()
+	p := m.parts[id]
+	switch {
+	case p == nil:
+	case status == queue.TxPrepared:
+		p.heard = time.Now()
+	default:
+		delete(m.parts, id)
+		for i, q := range p.queues {
+			m.Host.Unpin(q, &p.settlements[i], status == queue.TxCommitted)
+		}
+	}
+}
+
+// checkHeld requires that the requesting edge still holds the deliveries that it settles.
+func (m *Manager) checkHeld(r Request) queue.TxRefusal {
+	for i := range r.Command.Settlements {
+		t := &r.Command.Settlements[i]
+		q := m.Host.Queue(t.Queue)
+		if q == nil {
+			return queue.TxRefusal{Reason: queue.TxQueueDeleted, Queue: t.Queue}
+		}
+		if refusal := q.CheckHeld(t, r.From); refusal.Reason != 0 {
+			return refusal
+		}
+	}
+	return queue.TxRefusal{}
+}
+
+// addPart registers a part and pins its deliveries.
+func (m *Manager) addPart(id queue.TxID, settlements []queue.TxSettlement, pin func(*tracker.Queue, *queue.TxSettlement)) {
+	p := &part{settlements: settlements, heard: time.Now()}
+	for i := range settlements {
+		q := m.Host.Queue(settlements[i].Queue)
+		p.queues = append(p.queues, q)
+		if q != nil {
+			pin(q, &settlements[i])
+		}
+	}
+	m.parts[id] = p
+}

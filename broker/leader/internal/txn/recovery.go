@@ -1,0 +1,141 @@
+package txn
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/warrenmq/warren/broker/leader/internal/loop"
+	"github.com/warrenmq/warren/broker/leader/internal/tracker"
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// The times in this file affect only how soon a transaction ends. Its outcome is always decided in the primary's log.
+const (
+	// resolveAfter is how long a participant waits for a silent coordinator before it asks the primary.
+	resolveAfter = 2 * time.Second
+	// finishAfter is how long the primary keeps a decision before it finishes the participants itself.
+	finishAfter = 5 * time.Second
+	// recordRetention is how long the results of a coordinator's last transactions are kept, at least.
+	recordRetention = 2 * time.Minute
+	// txCheckInterval is how often these times are checked while a transaction is unfinished.
+	txCheckInterval = 250 * time.Millisecond
+)
+
+// recovery ends the transactions of coordinators that have failed, and removes what they left in the log.
+type recovery struct {
+	ctx     context.Context // ends with the engine
+	timer   loop.Timer
+	running map[queue.TxID]struct{}  // the transactions that a call is working on
+	decided map[queue.TxID]time.Time // when each decision was first seen
+	swept   time.Time
+	seen    map[queue.Session]queue.Range // the remembered results at that time
+}
+
+// Start takes over the transactions in the log. It runs before the engine handles any request.
+func (m *Manager) Start(ctx context.Context) {
+	m.parts, m.queued = make(map[queue.TxID]*part), make(map[queue.TxID][]func())
+	m.recovery = recovery{ctx: ctx, running: make(map[queue.TxID]struct{}), swept: time.Now()}
+	m.recovery.timer.Do = m.check
+	var prepared []*queue.PreparedPart
+	m.Log.Locked(func(s *queue.State) { prepared = slices.Collect(s.PreparedParts()) })
+	for _, p := range prepared {
+		m.addPart(p.ID, p.Settlements, (*tracker.Queue).PinPrepared)
+	}
+	m.check()
+}
+
+// watch schedules check.
+func (m *Manager) watch() {
+	m.Loop.By(&m.recovery.timer, time.Now().Add(txCheckInterval))
+}
+
+// check starts the recovery of overdue transactions. A log without transactions is not checked again.
+func (m *Manager) check() {
+	r, now := &m.recovery, time.Now()
+	var (
+		prepared  []*queue.PreparedPart
+		decisions map[queue.TxID][]queue.TxTarget
+		records   map[queue.Session]queue.Range
+	)
+	m.Log.Locked(func(s *queue.State) {
+		prepared, decisions, records = slices.Collect(s.PreparedParts()), maps.Collect(s.TxDecisions()), maps.Collect(s.TxRecords())
+	})
+	for _, p := range prepared {
+		if part := m.parts[p.ID]; part != nil && now.Sub(part.heard) >= resolveAfter {
+			m.recoverTx(p.ID, func(ctx context.Context) (queue.Tx, error) { return m.resolve(ctx, p) })
+		}
+	}
+	decided := make(map[queue.TxID]time.Time, len(decisions))
+	for id, participants := range decisions {
+		since, known := r.decided[id]
+		if !known {
+			since = now
+		}
+		decided[id] = since
+		if now.Sub(since) >= finishAfter {
+			m.recoverTx(id, func(ctx context.Context) (queue.Tx, error) { return m.finish(ctx, id, participants) })
+		}
+	}
+	r.decided = decided
+	if now.Sub(r.swept) >= recordRetention {
+		m.forgetOldResults(records)
+	}
+	if len(prepared)+len(decisions) > 0 {
+		m.watch()
+	} else if len(records) > 0 {
+		m.Loop.By(&r.timer, r.swept.Add(recordRetention))
+	}
+}
+
+// recoverTx calls other logs on a new goroutine, and applies the resulting step to this one. If that fails, a later
+// check starts it again.
+func (m *Manager) recoverTx(id queue.TxID, call func(context.Context) (queue.Tx, error)) {
+	r := &m.recovery
+	if _, running := r.running[id]; running || m.Peers == nil {
+		return
+	}
+	r.running[id] = struct{}{}
+	m.Loop.Go(func() {
+		step, err := call(r.ctx)
+		if err == nil {
+			err = m.Host.Transact(r.ctx, step)
+		}
+		if err != nil && r.ctx.Err() == nil {
+			m.Loop.Logger.Warn("transaction recovery failed; will retry", "transaction", id.Number, "error", err)
+		}
+		m.Loop.Post(func() { delete(r.running, id) })
+	})
+}
+
+// resolve returns the step that ends a prepared part, according to its primary.
+func (m *Manager) resolve(ctx context.Context, p *queue.PreparedPart) (queue.Tx, error) {
+	committed, err := m.Peers.Resolve(ctx, p.Primary, p.ID)
+	if committed {
+		return queue.Tx{Step: queue.TxFinish, ID: p.ID}, err
+	}
+	return queue.Tx{Step: queue.TxAbort, ID: p.ID, Refusal: queue.TxRefusal{Reason: queue.TxTimedOut}}, err
+}
+
+// finish makes all participants apply a decision, and returns the step that drops it.
+func (m *Manager) finish(ctx context.Context, id queue.TxID, participants []queue.TxTarget) (_ queue.Tx, err error) {
+	for _, participant := range participants {
+		err = errors.Join(err, m.Peers.Finish(ctx, participant, id))
+	}
+	return queue.Tx{Step: queue.TxForget, ID: id, Finished: []uint64{id.Number}}, err
+}
+
+// forgetOldResults drops the results that were already there at its previous call. A running coordinator does that
+// itself with each step, except for its last transactions.
+func (m *Manager) forgetOldResults(records map[queue.Session]queue.Range) {
+	r := &m.recovery
+	for coordinator, old := range r.seen {
+		if now, ok := records[coordinator]; ok && now.First <= old.Last {
+			id := queue.TxID{Coordinator: coordinator, Number: old.Last}
+			m.Batch.Submit(queue.Tx{Step: queue.TxForget, ID: id, Floor: old.Last + 1}, nil)
+		}
+	}
+	r.seen, r.swept = records, time.Now()
+}

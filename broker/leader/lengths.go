@@ -1,0 +1,155 @@
+package leader
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Length is how many messages there are.
+type Length struct{ Ready, Unacked uint64 }
+
+// lengths holds the message counts of the group's queues as of the last update. An unchanged queue costs nothing
+// to update.
+type lengths struct {
+	known   bool                  // all queues have been counted once
+	touched map[queue.ID]struct{} // queues that changed since the last update
+	of      map[queue.ID]counted  // those that are not empty
+	vhosts  map[string]Length
+	settled atomic.Pointer[map[string]Length] // what Changed told last, while nothing has changed since
+
+	oldest  int64        // counted.oldest of the queue where it is the least, 0 when all are
+	eldest  queue.ID     // that queue
+	passed  bool         // its message has gone
+	waiting atomic.Int64 // oldest, as of the last update
+}
+
+type counted struct {
+	Length
+	vhost  string
+	oldest int64 // when its first message was published, in ns since 1970; 0 for none, and for a stream, which keeps them
+}
+
+func (l *lengths) changed(id queue.ID) {
+	l.settled.Store(nil)
+	if l.touched == nil {
+		l.touched = make(map[queue.ID]struct{})
+	}
+	l.touched[id] = struct{}{}
+}
+
+// note takes over how long a queue is now. What exchanges keep in hidden queues is in none to
+// an operator.
+func (l *lengths) note(sq *queue.Queue, f *Figures) {
+	if s := sq.Settings(); s.Delays == "" && !strings.HasPrefix(s.Name, "amq.history.") {
+		now := counted{Length: Length{f.Ready, f.Unacked}, vhost: f.VHost}
+		if first, ok := sq.After(0); ok && !s.Stream {
+			now.oldest = first.At.UnixNano()
+		}
+		l.set(f.Queue, now)
+	}
+}
+
+// findOldest scans all non-empty queues, but only when the oldest message overall has been removed.
+func (l *lengths) findOldest() {
+	if l.passed {
+		l.passed, l.oldest, l.eldest = false, 0, 0
+		for id, c := range l.of {
+			l.age(id, c.oldest)
+		}
+	}
+	l.waiting.Store(l.oldest)
+}
+
+// age notes when the first message of a queue was published.
+func (l *lengths) age(id queue.ID, oldest int64) {
+	switch {
+	case oldest != 0 && (l.oldest == 0 || oldest < l.oldest):
+		l.oldest, l.eldest = oldest, id
+	case id == l.eldest && oldest != l.oldest:
+		l.passed = true
+	}
+}
+
+func (l *lengths) set(id queue.ID, now counted) {
+	before := l.of[id]
+	if before == now {
+		return
+	}
+	sum := l.vhosts[before.vhost]
+	sum.Ready -= before.Ready
+	sum.Unacked -= before.Unacked
+	l.vhosts[before.vhost] = sum
+	sum = l.vhosts[now.vhost]
+	sum.Ready += now.Ready
+	sum.Unacked += now.Unacked
+	l.vhosts[now.vhost] = sum
+	l.age(id, now.oldest)
+	if now.Length == (Length{}) {
+		delete(l.of, id)
+		return
+	}
+	l.of[id] = now
+}
+
+// Changed returns the statistics of the queues that changed since the last call, and the message counts of each
+// virtual host. The first call counts all queues and lists none, because there is nothing to compare with. Changed
+// does not wake an idle engine. The caller must not modify vhosts.
+func (e *Engine) Changed(ctx context.Context) (list []Figures, vhosts map[string]Length, err error) {
+	if settled := e.stats.lengths.settled.Load(); settled != nil && !e.loop.Ended() {
+		return nil, *settled, nil
+	}
+	type changes struct {
+		list   []Figures
+		vhosts map[string]Length
+	}
+	seen, err := inspect(ctx, e, nil, func(s *queue.State) changes {
+		l := &e.stats.lengths
+		c := changes{e.stats.update(s), make(map[string]Length, len(l.vhosts))}
+		for vhost, sum := range l.vhosts {
+			if sum != (Length{}) {
+				c.vhosts[vhost] = sum
+			}
+		}
+		l.settled.Store(&c.vhosts)
+		return c
+	})
+	return seen.list, seen.vhosts, err
+}
+
+// update brings lengths up to date. The caller holds the state's lock.
+func (t *statistics) update(s *queue.State) (list []Figures) {
+	l := &t.lengths
+	defer l.findOldest()
+	touched := l.touched
+	l.touched = nil
+	for id := range touched {
+		if q := t.queues[id]; q != nil {
+			q.statsDirty = false
+		}
+	}
+	if !l.known {
+		l.known, l.of, l.vhosts = true, make(map[queue.ID]counted), make(map[string]Length)
+		s.Each(func(sq *queue.Queue) {
+			f := t.of(sq)
+			l.note(sq, &f)
+		})
+		return nil
+	}
+	for id := range touched {
+		sq := s.Queue(id)
+		before := l.of[id]
+		if sq == nil {
+			l.set(id, counted{vhost: before.vhost})
+			list = append(list, Figures{Queue: id, Gone: true})
+			continue
+		}
+		f := t.of(sq)
+		f.Before = before.Length
+		l.note(sq, &f)
+		list = append(list, f)
+	}
+	return list
+}

@@ -1,0 +1,82 @@
+package leader
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/queue"
+)
+
+// Reserve proposes a mark ahead of seq before the deliveries reach the end of the reservation. See tracker.Mark.
+func (q *queueRuntime) Reserve(seq uint64) {
+	to, needed := q.msgs.Mark.BeginRaise(seq)
+	if !needed {
+		return
+	}
+	q.e.control.Submit(queue.Mark{Queue: q.id, Seq: to}, func(queue.Answer) {
+		if q := q.e.queues[q.id]; q != nil {
+			q.msgs.Mark.EndRaise(to)
+			q.Schedule()
+		}
+	})
+}
+
+// awaitsMark reports whether a consumer is waiting while a higher mark is in flight.
+func (q *queueRuntime) awaitsMark() bool { return q.msgs.Stalled && q.msgs.Mark.Raising() }
+
+// Resign is called before a leadership transfer. It stops deliveries and logs how far they got. Otherwise, the
+// next leader would have to assume that all reserved messages were delivered, and would flag unseen messages as
+// redelivered. Resign returns after the commit. If the engine remains the leader, a queue resumes only after its
+// Mark is committed.
+func (e *Engine) Resign(ctx context.Context) error {
+	return e.call(ctx, func(done func(reply)) {
+		e.resigning = true
+		for id := range e.lastAtStart { // nor has anybody seen what came to queues that nobody asked for here
+			e.runtimeOf(id)
+		}
+		e.lowerMarks(func(*queueRuntime) bool { return true }, done)
+	}).err
+}
+
+// LowerMarks is called before the node stops, when there may be no replica to transfer leadership to. It logs how far
+// the deliveries got in the queues that have passed over messages, and returns after the commit. Deliveries continue.
+func (e *Engine) LowerMarks(ctx context.Context) error {
+	return e.call(ctx, func(done func(reply)) {
+		e.lowerMarks(func(q *queueRuntime) bool { return q.msgs.Mark.Overtaken() }, done)
+	}).err
+}
+
+func (e *Engine) lowerMarks(include func(*queueRuntime) bool, done func(reply)) {
+	open := 1
+	one := func() {
+		open--
+		if open == 0 {
+			done(reply{})
+		}
+	}
+	for id, q := range e.queues {
+		if e.cfg.Term == 0 || !include(q) {
+			continue
+		}
+		to := q.msgs.FinalMark()
+		if !q.msgs.Mark.BeginLower(to) {
+			continue
+		}
+		open++
+		e.control.Submit(queue.Mark{Queue: id, Seq: to, Term: e.cfg.Term}, func(queue.Answer) {
+			q.msgs.Mark.EndLower(to)
+			q.Schedule()
+			one()
+		})
+	}
+	one()
+}
+
+// Stay undoes Resign: nobody has taken over.
+func (e *Engine) Stay() {
+	e.loop.Post(func() {
+		e.resigning = false
+		for _, q := range e.queues {
+			q.Schedule()
+		}
+	})
+}
