@@ -11,9 +11,9 @@ type Answer uint8
 const (
 	Ack     Answer = iota + 1 // basic.ack
 	Reject                    // basic.reject or basic.nack without requeue
-	Requeue                   // basic.nack with requeue, or basic.recover: returned
-	Fail                      // basic.reject with requeue: returned, and counted against the delivery limit
-	Unseen                    // never reached a client: back to its place, not counted as a return
+	Requeue                   // basic.nack with requeue, or basic.recover
+	Fail                      // basic.reject with requeue; counts toward the delivery limit
+	Unseen                    // the message never reached a client, so it is ready again and no requeue is counted
 )
 
 // These answers refine older ones. A leader of a release before level 4 does not know them, and applies Answer.Basic.

@@ -13,14 +13,14 @@ import (
 type attachment struct {
 	edge     EdgeID
 	out      Outlet // receives the events for the edge
-	attached bool   // the stream stands
+	attached bool   // the edge's stream is connected
 	subs     map[uint64]*sub
-	before   map[uint64]*sub // of the attachment that this one replaces, until Resumed
-	number   uint64          // of the last settlement taken
-	resuming []Request       // from its first Resume on, until Resumed
+	before   map[uint64]*sub // the subscriptions of the replaced attachment, kept until Resumed
+	number   uint64          // the latest Settle.Number
+	resuming []Request       // the requests that are buffered between the first Resume and Resumed
 	watchdog watchdog
 
-	later map[uint64][]Request // by subscription: for the end of the takeover
+	later map[uint64][]Request // the requests of each subscription that wait for the end of the takeover
 }
 
 // Attachment is an edge's handle on an engine.
@@ -59,7 +59,7 @@ func (e *Engine) Attach(edge EdgeID, out Outlet) (*Attachment, error) {
 	return &Attachment{e, at}, nil
 }
 
-// Request asks r of the engine. It never blocks; answers come as events.
+// Request sends r to the engine. It never blocks, and responses arrive as events.
 func (a *Attachment) Request(r Request) error {
 	if !a.e.loop.Post(func() { a.e.handle(a.at, r) }) {
 		return ErrNotLeading
@@ -67,14 +67,13 @@ func (a *Attachment) Request(r Request) error {
 	return nil
 }
 
-// Detach says that the stream is broken. What the edge holds stays its own
-// until its process is known to be gone, until it is evicted, or for Config.Grace.
+// Detach reports that the stream is broken. The edge keeps its unacknowledged messages until its process is known to
+// have exited, it is evicted, or Config.Grace has passed.
 func (a *Attachment) Detach() {
 	a.e.loop.Post(func() { a.e.detached(a.at) })
 }
 
-// handle runs one request. What comes late over a stream that broke or was
-// replaced is asked again over the next.
+// handle runs one request. It ignores those from a broken or replaced stream, because the edge repeats them.
 func (e *Engine) handle(at *attachment, r Request) {
 	at.watchdog.missed = 0 // a ping may be waiting behind many other requests
 	if !at.attached {
@@ -130,8 +129,8 @@ func (e *Engine) do(at *attachment, r Request) {
 	}
 }
 
-// waits lets an exclusive consumer wait until all edges have said which
-// consumers there are, and what is asked of it behind it.
+// waits defers r until the end of the takeover if it concerns a new exclusive consumer, and reports whether it did.
+// Before then, the queue's other consumers are unknown.
 func (at *attachment) waits(e *Engine, r Request) bool {
 	if e.serving {
 		return false
@@ -151,7 +150,7 @@ func (at *attachment) waits(e *Engine, r Request) bool {
 	return ok
 }
 
-// subOf is the subscription that a request concerns, 0 for none.
+// subOf returns the subscription that a request refers to, or 0.
 func subOf(r Request) uint64 {
 	switch r := r.(type) {
 	case Credit:
@@ -166,14 +165,14 @@ func subOf(r Request) uint64 {
 	return 0
 }
 
-// subscribe adds a consumer; it stands by when another is the only one that is served.
+// subscribe adds a consumer or a browser.
 func (e *Engine) subscribe(at *attachment, r Subscribe) (*sub, error) {
 	q := e.runtimeOf(r.Queue)
 	if q == nil {
 		return nil, ErrNoQueue
 	}
-	q.upToDate()                             // what nobody waited for is not for this one
-	if old := at.before[r.Sub]; old != nil { // asked before over a stream that broke
+	q.upToDate()                             // expire and drop messages before the new consumer can receive them
+	if old := at.before[r.Sub]; old != nil { // the request is repeated after a stream broke
 		delete(at.before, r.Sub)
 		old.release()
 	}
@@ -203,7 +202,7 @@ func (e *Engine) subscribe(at *attachment, r Subscribe) (*sub, error) {
 	return s, nil
 }
 
-// detached waits for a broken edge to come back.
+// detached starts the grace period of an edge whose stream broke.
 func (e *Engine) detached(at *attachment) {
 	if e.edges[at.edge] != at || !at.attached {
 		return
@@ -218,7 +217,7 @@ func (e *Engine) awaitReturn(at *attachment, within time.Duration) {
 	var again loop.Timer
 	again.Do = func() {
 		switch {
-		case e.edges[at.edge] != at: // it is back
+		case e.edges[at.edge] != at: // the edge has attached again
 		case e.cfg.EdgeGone(at.edge) || !time.Now().Before(deadline):
 			delete(e.edges, at.edge)
 			for _, s := range at.before {
@@ -246,7 +245,7 @@ func (e *Engine) settle(at *attachment, r Settle) {
 		return
 	}
 	if s.q.settings.SingleActive {
-		s.q.Schedule() // it may have been all that a better one waited for
+		s.q.Schedule() // a consumer with a higher priority may be waiting for this settlement
 	}
 	s.q.UnackedChanged()
 	fate, known := fates[r.Answer]
@@ -263,7 +262,7 @@ func (e *Engine) settle(at *attachment, r Settle) {
 	}
 }
 
-// get asks for one message for basic.get.
+// get queues a basic.get.
 func (e *Engine) get(at *attachment, r Get) {
 	q := e.runtimeOf(r.Queue)
 	if q == nil {
@@ -290,7 +289,7 @@ func (e *Engine) get(at *attachment, r Get) {
 	q.Schedule()
 }
 
-// holder is the subscription that holds what basic.get took.
+// holder returns the subscription that holds the messages from basic.get, and creates it if needed.
 func (at *attachment) holder(id uint64, q *queueRuntime, noAck bool) *sub {
 	if s := at.subs[id]; s != nil && s.q == q {
 		s.NoAck = noAck
@@ -302,12 +301,12 @@ func (at *attachment) holder(id uint64, q *queueRuntime, noAck bool) *sub {
 	return s
 }
 
-// refusesGet says why nobody may take single messages.
+// refusesGet returns an error if the queue does not support basic.get.
 func (q *queueRuntime) refusesGet() error {
 	if q.dispatch.Traits().KeepsMessages {
 		return ErrStream
 	}
-	if q.settings.SingleActive && q.settings.Quorum { // others let it be, as in RabbitMQ, and exclusive consumers do
+	if q.settings.SingleActive && q.settings.Quorum { // as in RabbitMQ, classic queues and exclusive consumers allow it
 		return ErrSingleActive
 	}
 	return nil

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/transient"
 )
 
-// sink is a consumer that acknowledges all that it gets.
+// sink is a consumer that acknowledges every delivery.
 type sink struct {
 	at     *leader.Attachment
 	number uint64
@@ -36,7 +36,7 @@ func (s *sink) Send(ev leader.Event) {
 	}
 }
 
-// benchEngine publishes batches to one consumer; an operation is a message.
+// benchEngine publishes batches to one consumer. One operation is one message.
 func benchEngine(b *testing.B, settings queue.Settings, m queue.Message) {
 	const batch = 100
 	var engine *leader.Engine

@@ -13,39 +13,39 @@ const (
 	// it has found what was requested.
 	browseScanLimit = 10_000
 	browseTime      = time.Second
-	// browseBytes is about how much it returns.
+	// browseBytes is the approximate size limit of a result.
 	browseBytes = 4 << 20
 	// browsePage is how many messages are listed at once on the engine's goroutine.
 	browsePage = 256
 )
 
-// Browse says which messages of a queue somebody wants to see. Nothing becomes of them.
+// Browse selects messages to inspect. Browsing does not change them.
 type Browse struct {
-	After   uint64 // numbers above it
-	Letters bool   // pending dead letters, by their own numbers, instead of messages
-	Held    bool   // only messages that consumers have
+	After   uint64 // list only higher numbers
+	Letters bool   // list the pending dead-lettered messages instead, which are numbered separately
+	Held    bool   // list only unacknowledged messages
 	Limit   int
-	Bytes   int                       // of each body
-	Match   func(*queue.Message) bool // nil: all
+	Bytes   int                       // bodies are truncated to this size
+	Match   func(*queue.Message) bool // nil matches all messages
 }
 
-// Browsed is a message in its place.
+// Browsed is a message with its delivery state.
 type Browsed struct {
 	queue.Item
-	Number      uint64 // Item.Seq, or the dead letter's
-	Held        bool   // a consumer has it
-	Consumer    string // the tag of that
-	Redelivered bool   // as its next delivery would say
+	Number      uint64 // Item.Seq, or the number of a dead-lettered message
+	Held        bool   // the message is unacknowledged
+	Consumer    string // the tag of the consumer that holds it
+	Redelivered bool   // the flag that its next delivery would have
 	Reason      queue.Reason
-	Died        time.Time // of a dead letter, as Reason
+	Died        time.Time // like Reason, set only for a dead-lettered message
 	BodyBytes   int
-	Message     queue.Message // with as much of its body as was asked for
+	Message     queue.Message // the body is truncated to Browse.Bytes
 }
 
 // Sight is one page of Browse results.
 type Sight struct {
 	Messages []Browsed
-	Next     uint64 // Browse.After to go on with; 0: that was the end
+	Next     uint64 // Browse.After for the next page, or 0 on the last page
 }
 
 // Browse lists messages in the order of their numbers. Its cost is bounded, so a Sight may have few or no messages
@@ -84,8 +84,7 @@ func (e *Engine) Browse(ctx context.Context, id queue.ID, b Browse) (s Sight, er
 	}
 }
 
-// settledMeanwhile tells whether a message that was listed is not there any more, and its
-// body need not be.
+// settledMeanwhile reports whether a listed message has been removed since, which explains a failed read.
 func (e *Engine) settledMeanwhile(id queue.ID, m *Browsed, dead bool) (gone bool) {
 	e.cfg.Log.Locked(func(s *queue.State) {
 		sq := s.Queue(id)
@@ -142,7 +141,7 @@ func browseDeadLetters(sq *queue.Queue, after uint64) (page []Browsed) {
 	return page
 }
 
-// browse lists messages that are ready or held. The caller holds the state's lock.
+// browse lists ready and unacknowledged messages. The caller holds the state's lock.
 func (q *queueRuntime) browse(sq *queue.Queue, after uint64) (page []Browsed) {
 	for it, ok := sq.After(after); ok && len(page) < browsePage; it, ok = sq.After(it.Seq) {
 		if !q.msgs.Ending(it.Seq) || q.msgs.IsUnacked(it.Seq) {

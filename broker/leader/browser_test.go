@@ -59,7 +59,7 @@ func TestABrowserChangesNothing(t *testing.T) {
 			t.Errorf("statistics %+v, %v", all, err)
 		}
 
-		r.succeed(resumes, "a")
+		r.changeLeader(resumes, "a")
 		at, o = r.attach("a")
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 3, Queue: q1, Consumer: consumer(9)})
 		want(t, "no message is flagged, even by a new leader", messagesOnly(o.take()), "3:a1", "3:b2", "3:a3", "3:b4", "3:a5")
@@ -94,7 +94,7 @@ func TestABrowserGetsPrioritiesInPublishOrderAndNoExpiredMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.configure(queue.Settings{MaxPriority: 5})
-		r.send(ranked("low", 1), mortal("expired", time.Second), ranked("high", 5))
+		r.send(withPriority("low", 1), withTTL("expired", time.Second), withPriority("high", 5))
 		time.Sleep(time.Second)
 		at, o := r.attach("a")
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: browser(9, "")})
@@ -143,7 +143,7 @@ func TestABrowserResumesAfterTheConsumersHaveReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.publish("1", "2", "3")
-		r.succeed(resumes, "a", "b")
+		r.changeLeader(resumes, "a", "b")
 		resumed := browser(9, "")
 		resumed.Start = fromSeq(2)
 		resume := []leader.Request{
@@ -161,7 +161,7 @@ func TestABrowserResumesAfterTheConsumersHaveReported(t *testing.T) {
 	})
 }
 
-// A long scan costs no credit, lets other queues in, and reports its position.
+// A long scan costs no credit, yields to other queues, and reports its position.
 func TestAFilteredReaderSkipsInBoundedPasses(t *testing.T) {
 	const skipped = 5000
 	for _, stream := range []bool{false, true} {

@@ -24,10 +24,10 @@ type pendingCommit struct {
 type deferred struct {
 	at    *attachment
 	event Event
-	s     *sub // whose deliveries it has; nil: none
+	s     *sub // the recipient, if the event carries deliveries
 }
 
-// send lets event follow the commit of this batch.
+// send sends event after the commit of this batch.
 func (c *pendingCommit) send(at *attachment, event Event) {
 	c.events = append(c.events, deferred{at: at, event: event})
 }
@@ -53,7 +53,7 @@ func (e *Engine) flushControl() {
 			for _, f := range then {
 				f()
 			}
-			if !c.Empty() { // they had something to ask
+			if !c.Empty() { // the callbacks have added commands
 				e.flushControl()
 			}
 		}
@@ -72,8 +72,8 @@ func (e *Engine) flushControl() {
 		e.loop.Post(func() {
 			c.Finish()
 			if err != nil {
-				// Whether it was committed is not known; the next leader learns from
-				// the edges what they hold and what they have answered.
+				// The batch may or may not be committed. The edges will report their deliveries and settlements to the
+				// next leader.
 				e.loop.Fail(err)
 				return
 			}
@@ -122,7 +122,7 @@ func sendDeferred(events []deferred) {
 	}
 }
 
-// committed takes note of settlements that are applied.
+// committed updates the queues after their settlements were applied.
 func (e *Engine) committed(settles []control.Settlement, answers []queue.Answer) {
 	for i := range settles {
 		s := &settles[i]

@@ -10,16 +10,16 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// Config is what an engine is made of.
+// Config holds an engine's dependencies and options.
 type Config struct {
 	Log Log
-	// Term is that of this leadership, 0 where there is never another.
+	// Term is the Raft term of this leader, or 0 if the log is not replicated.
 	Term uint64
-	// Edges lists the edges that may hold deliveries of this group from
-	// before: each is asked by Announce. Nil where there can be none.
+	// Edges lists the edges that may hold deliveries from an earlier leader. Announce is called for each. It may be
+	// nil.
 	Edges func() []EdgeID
-	// Announce tells an edge that this node now leads. attached says whether
-	// the edge will Resume subscriptions; an error means that it could not be asked.
+	// Announce notifies an edge that this node is the new leader. attached is true if the edge will resume
+	// subscriptions. An error means that the edge could not be reached.
 	Announce func(ctx context.Context, edge EdgeID) (attached bool, err error)
 	// EdgeGone tells whether an edge's process is known to have ended. A suspicion is not enough:
 	// its messages are requeued at once, without waiting for its delivery lease to expire.
@@ -28,29 +28,29 @@ type Config struct {
 	// edge that does not respond is probably down. A takeover then waits for that edge only until its
 	// delivery lease has expired. Nil: it always waits for Grace.
 	NetworkStable func() bool
-	// Unused hears that a queue has lost its last consumer. It must not block.
+	// Unused is called when a queue has lost its last consumer. It must not block.
 	Unused func(queue.ID)
-	// Expired hears that a queue was unused for as long as its settings allow, and
-	// hears it again while it stays so. It must not block.
+	// Expired is called when a queue has been unused for its expiry period, and periodically after that. It must not
+	// block.
 	Expired func(queue.ID)
 	// Stopping reports whether the queues are about to be lost because their process is stopping. Nil: they outlive it.
 	Stopping func() bool
-	// DeadLetter takes one dead letter to where s says. done is called once, from
-	// any goroutine: nil when it is safe in every target, or has none (then it is
-	// dropped); a Full when one does not take it; another error when it should be tried
-	// again. Before that it may hear of Silent targets, but for what an operator moves.
-	// It must not block. Nil: dead letters wait.
+	// DeadLetter routes one dead-lettered message according to s. It must not block. If it is nil, such messages stay
+	// pending.
+	//
+	// done receives one final result, on any goroutine. Nil means that every target has stored the message, or that
+	// there is no target. A Full means that a target rejected it. Any other error causes a retry. Before the final
+	// result, done may receive Silent errors, unless an operator is moving the message.
 	DeadLetter func(ctx context.Context, s queue.Settings, d Dead, done func(error))
 	// TxPeers reaches the other logs of a transaction. Nil: only its coordinator can end a transaction.
 	TxPeers TxPeers
 	// Underway limits the dead-lettered messages that all engines of a node have in flight, because their bodies are
 	// in memory. If it is nil, this engine has its own limit.
 	Underway *Underway
-	// CountReturns lets every return of a message count against its queue's delivery
-	// limit, as RabbitMQ did before 4.3, and not only those that failed.
-	// queue.Settings.Counting overrides it.
+	// CountReturns makes every requeue count toward the delivery limit, as in RabbitMQ before 4.3. Otherwise, only
+	// failed deliveries count. queue.Settings.Counting overrides it.
 	CountReturns bool
-	// VHosts count the messages that are written to disk and read from it. Nil where the log is in memory.
+	// VHosts counts the messages that are written to disk and read from it. It is nil for an in-memory log.
 	VHosts *stats.VHosts
 	// Filters counts the work of consumer filters. It may be nil.
 	Filters *stats.Filters
@@ -63,8 +63,8 @@ type Config struct {
 	// SettingsVerified is closed when the queues' settings are at least as new as the definitions were at the start of
 	// this term. Nil: they are.
 	SettingsVerified <-chan struct{}
-	// Grace bounds how long a live edge that cannot be reached is waited for
-	// before what it holds is delivered again. Default 5 s.
+	// Grace is how long the engine waits for an unreachable edge before it redelivers that edge's messages. The default
+	// is 5 s.
 	Grace  time.Duration
 	Logger *slog.Logger
 

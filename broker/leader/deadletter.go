@@ -11,16 +11,16 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Dead is a message that died in a queue. Its slices are immutable and may be kept.
+// Dead is a dead-lettered or moved message. Its slices are immutable and may be kept.
 type Dead struct {
 	Reason  queue.Reason
 	Died    time.Time
 	Message queue.Message
-	Moves   bool         // out of this node's memory, which has its room again once it has arrived
-	To      *Destination // where an operator moves it, dead or not; nil: what its queue's settings say
-	Safe    []queue.ID   // the targets that have it
-	// Avoid tells, just before a target would be asked, that it is known to be full and is not
-	// to be: the error is a Full as well. Nil: all are asked.
+	Moves   bool         // the message is in this node's memory, which is freed when it has arrived
+	To      *Destination // the destination that an operator chose; if nil, the queue's settings decide
+	Safe    []queue.ID   // the targets that already have the message
+	// Avoid is called just before publishing to a target, unless it is nil. If it returns true, the target is known to
+	// be full. It must be skipped, and the result must be a Full.
 	Avoid func(queue.ID) bool
 	// Dropped is called before done(nil) if no queue has received the message. It may be nil.
 	Dropped func(outcome queue.Counter)
@@ -29,13 +29,13 @@ type Dead struct {
 // Full is the error for a dead-lettered message that a target rejects.
 type Full struct {
 	Target queue.ID
-	Safe   []queue.ID // the targets that have it
+	Safe   []queue.ID // the targets that already have the message
 	Err    error
 }
 
 func (f *Full) Error() string { return fmt.Sprintf("target queue with ID %d: %v", f.Target, f.Err) }
 
-// Unwrap is what the target said.
+// Unwrap returns the target's error.
 func (f *Full) Unwrap() error { return f.Err }
 
 // Silent lists the targets whose response to an in-flight dead-lettered message is overdue. They may still accept

@@ -16,32 +16,31 @@ import (
 func TestDeadLettersOfAllReasons(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		s := dying
+		s := withDLX
 		s.DeliveryLimit, s.MaxLength, s.Overflow, s.Quorum = limit(1), limit(4), queue.RejectPublishDLX, true
 		r.configure(s)
 		at, o := r.attach("a")
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(2)})
 		o.take()
-		r.send(plain("1"), plain("2"), plain("3"), mortal("4", time.Second), plain("5"))
+		r.send(plain("1"), plain("2"), plain("3"), withTTL("4", time.Second), plain("5"))
 		want(t, "two", o.take(), "1:1", "1:2")
 		request(t, at, settle(1, 1, leader.Reject, 1, 1))
-		want(t, "refused, then rejected", r.letters.take(), "q1:5 maxlen", "q1:1 rejected")
+		want(t, "refused, then rejected", r.router.take(), "q1:5 maxlen", "q1:1 rejected")
 		time.Sleep(2 * time.Second)
-		want(t, "its time is over", r.letters.take(), "q1:4 expired")
+		want(t, "after its TTL", r.router.take(), "q1:4 expired")
 		request(t, at, settle(1, 2, leader.Requeue, 2, 2), leader.Credit{Sub: 1, Messages: 10})
-		want(t, "a return does not count", o.take(), "settled 1", "settled 2", "1:2*", "1:3")
+		want(t, "a requeue does not count", o.take(), "settled 1", "settled 2", "1:2*", "1:3")
 		request(t, at, settleAgain(1, 3, leader.Fail, 2, 1))
 		want(t, "one failure is allowed", o.take(), "settled 3", "1:2*")
 		request(t, at, settleAgain(1, 4, leader.Fail, 2, 2))
-		want(t, "the second is not", r.letters.take(), "q1:2 delivery_limit")
-		want(t, "nothing comes back", o.take(), "settled 4")
+		want(t, "the second is not", r.router.take(), "q1:2 delivery_limit")
+		want(t, "no redelivery", o.take(), "settled 4")
 		if c := r.counts(); c.Ready != 0 || c.Unacked != 1 || c.DeadLetters != 0 {
 			t.Fatalf("Counts = %+v", c)
 		}
 	})
 }
 
-// A delivery says how often it has failed.
 func TestDeliveriesCountFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -68,11 +67,11 @@ func TestDeliveriesCountFailures(t *testing.T) {
 	})
 }
 
-// As RabbitMQ counted before 4.3.
+// RabbitMQ counted this way before 4.3.
 func TestReturnsMayCountAsFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{CountReturns: true})
-		s := dying
+		s := withDLX
 		s.DeliveryLimit, s.Quorum = limit(1), true
 		r.configure(s)
 		at, o := r.attach("a")
@@ -82,63 +81,63 @@ func TestReturnsMayCountAsFailures(t *testing.T) {
 		request(t, at, settle(1, 1, leader.Requeue, 1, 1))
 		want(t, "once", o.take(), "settled 1", "1:1*")
 		request(t, at, settleAgain(1, 2, leader.Requeue, 1, 1))
-		want(t, "twice is too often", r.letters.take(), "q1:1 delivery_limit")
+		want(t, "twice is too often", r.router.take(), "q1:1 delivery_limit")
 	})
 }
 
-// The dead letters of all engines of a node share a bound, beyond which each queue has one on its way.
+// All engines of a node share a limit. Above it, each queue has only one message in flight.
 func TestDeadLettersUnderWayAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		shared := new(leader.Underway)
-		s := dying
+		s := withDLX
 		s.MaxLength = limit(0)
 		large, small := newRig(t, leader.Config{Underway: shared}), newRig(t, leader.Config{Underway: shared})
 		for _, r := range []*rig{large, small} {
 			r.configure(s)
-			r.letters.hold()
+			r.router.hold()
 		}
 		large.publish(strings.Repeat("m", 65<<20))
-		if sent := large.letters.take(); len(sent) != 1 {
+		if sent := large.router.take(); len(sent) != 1 {
 			t.Fatalf("%d large ones are sent, want one", len(sent))
 		}
 		small.publish("1", "2", "3")
-		want(t, "beyond the bound", small.letters.take(), "q1:1 maxlen")
-		large.letters.answer(nil)
-		large.letters.take()
-		small.letters.answer(nil)
-		want(t, "when there is room", small.letters.take(), "q1:2 maxlen", "q1:3 maxlen")
+		want(t, "beyond the bound", small.router.take(), "q1:1 maxlen")
+		large.router.answer(nil)
+		large.router.take()
+		small.router.answer(nil)
+		want(t, "below the limit", small.router.take(), "q1:2 maxlen", "q1:3 maxlen")
 	})
 }
 
-// What cannot be passed on is tried again, less and less often, and nothing is lost.
+// Failed messages are retried with backoff, and none is lost.
 func TestDeadLettersAreTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		s := dying
+		s := withDLX
 		s.MaxLength = limit(0)
 		r.configure(s)
-		r.letters.answer(errors.New("no room"))
+		r.router.answer(errors.New("no room"))
 		r.publish("1", "2")
-		want(t, "at once", r.letters.take(), "q1:1 maxlen", "q1:2 maxlen")
+		want(t, "at once", r.router.take(), "q1:1 maxlen", "q1:2 maxlen")
 		time.Sleep(150 * time.Millisecond)
-		want(t, "again", r.letters.take(), "q1:1 maxlen", "q1:2 maxlen")
+		want(t, "again", r.router.take(), "q1:1 maxlen", "q1:2 maxlen")
 		time.Sleep(time.Minute)
-		if n := len(r.letters.take()); n < 2*10 || n > 2*20 {
+		if n := len(r.router.take()); n < 2*10 || n > 2*20 {
 			t.Fatalf("%d tries in a minute", n)
 		}
 		if c := r.counts(); c.DeadLetters != 2 {
 			t.Fatalf("Counts = %+v", c)
 		}
-		r.letters.answer(nil)
+		r.router.answer(nil)
 		time.Sleep(6 * time.Second)
-		r.letters.take()
+		r.router.take()
 		if c := r.counts(); c.DeadLetters != 0 {
 			t.Fatalf("Counts = %+v", c)
 		}
 	})
 }
 
-// However many there are, few are under way at once.
+// Only a limited number of a queue's dead-lettered messages are in flight at once.
 func TestDeadLettersHaveAWindow(t *testing.T) {
 	for name, c := range map[string]struct {
 		size int
@@ -147,10 +146,10 @@ func TestDeadLettersHaveAWindow(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t, leader.Config{})
-				s := dying
+				s := withDLX
 				s.MaxLength = limit(0)
 				r.configure(s)
-				r.letters.hold()
+				r.router.hold()
 				for range 10 {
 					list := make([]string, 100)
 					for i := range list {
@@ -158,11 +157,11 @@ func TestDeadLettersHaveAWindow(t *testing.T) {
 					}
 					r.publish(list...)
 				}
-				if n := len(r.letters.take()); n != c.want {
-					t.Fatalf("%d are under way", n)
+				if n := len(r.router.take()); n != c.want {
+					t.Fatalf("%d are in flight", n)
 				}
-				r.letters.answer(nil)
-				if n := len(r.letters.take()); n != 1000-c.want {
+				r.router.answer(nil)
+				if n := len(r.router.take()); n != 1000-c.want {
 					t.Fatalf("%d follow", n)
 				}
 				if c := r.counts(); c.DeadLetters != 0 {
@@ -173,17 +172,16 @@ func TestDeadLettersHaveAWindow(t *testing.T) {
 	}
 }
 
-// However many wait for one full target, others overtake them; it is tried now and
-// then, and takes them in their order.
+// A full target does not delay other targets. It is retried occasionally, and receives its backlog in order.
 func TestDeadLettersOvertakeThoseForAFullTarget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		s := dying
+		s := withDLX
 		s.MaxLength = limit(0)
 		r.configure(s)
 		room, tried := 0, 0
 		var taken []string
-		r.letters.judge = func(d leader.Dead) error {
+		r.router.decide = func(d leader.Dead) error {
 			switch {
 			case d.Message.Body[0] != 'f':
 				return nil
@@ -205,21 +203,21 @@ func TestDeadLettersOvertakeThoseForAFullTarget(t *testing.T) {
 		}
 		r.publish(list...)
 		r.publish("other")
-		r.letters.take()
+		r.router.take()
 		time.Sleep(time.Minute)
-		r.letters.take()
+		r.router.take()
 		if c := r.counts(); c.DeadLetters != n {
-			t.Fatalf("%d dead letters are pending beside that for another target", c.DeadLetters)
+			t.Fatalf("%d dead letters are pending, want only those for the blocked target", c.DeadLetters)
 		}
 		if tried > 256+30 {
 			t.Errorf("a full target was asked %d times in a minute", tried)
 		}
 		makeRoom := func(n int) {
-			r.letters.mu.Lock()
+			r.router.mu.Lock()
 			room = n
-			r.letters.mu.Unlock()
+			r.router.mu.Unlock()
 			time.Sleep(10 * time.Second)
-			r.letters.take()
+			r.router.take()
 		}
 		makeRoom(700)
 		if !slices.Equal(taken, list[:700]) {
@@ -232,12 +230,12 @@ func TestDeadLettersOvertakeThoseForAFullTarget(t *testing.T) {
 	})
 }
 
-// A target that never answers costs others nothing, however many letters wait for it; nor is it sent more than
-// were under way. Once it answers it has all of them, in their order and none twice.
+// An unresponsive target does not delay other targets, and is sent only one window of messages. Once it responds, it
+// receives all messages in order and without duplicates.
 func TestDeadLettersOvertakeThoseForASilentTarget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		s := dying
+		s := withDLX
 		s.MaxLength = limit(0)
 		r.configure(s)
 		silent := true
@@ -245,7 +243,7 @@ func TestDeadLettersOvertakeThoseForASilentTarget(t *testing.T) {
 			taken []string
 			waits []func(error)
 		)
-		r.letters.later = func(d leader.Dead, done func(error)) { // under the letterbox's lock
+		r.router.later = func(d leader.Dead, done func(error)) { // called with the router's lock held
 			switch {
 			case d.Message.Body[0] != 's':
 				done(nil)
@@ -271,14 +269,14 @@ func TestDeadLettersOvertakeThoseForASilentTarget(t *testing.T) {
 		r.publish("other")
 		synctest.Wait()
 		if c := r.counts(); c.DeadLetters != n {
-			t.Errorf("%d dead letters are pending beside that for another target", c.DeadLetters)
+			t.Errorf("%d dead letters are pending, want only those for the blocked target", c.DeadLetters)
 		}
-		r.letters.mu.Lock()
+		r.router.mu.Lock()
 		if len(taken) != 256 {
 			t.Errorf("a silent target was sent %d", len(taken))
 		}
 		silent = false
-		r.letters.mu.Unlock()
+		r.router.mu.Unlock()
 		for _, done := range waits {
 			done(nil)
 		}
@@ -290,20 +288,20 @@ func TestDeadLettersOvertakeThoseForASilentTarget(t *testing.T) {
 	})
 }
 
-// However many wait for full targets, in whatever mixture, others go on; and those that waited
-// go in their order, to none twice.
+// A large backlog for several full targets does not block other messages. It is later sent in order and without
+// duplicates.
 func TestAnyNumberOfDeadLettersIsOvertaken(t *testing.T) {
 	kinds := []leader.Full{{Target: 9}, {Target: 10}, {Target: 9, Safe: []queue.ID{8}}, {Target: 9, Safe: []queue.ID{7, 8}}}
-	for name, term := range map[string]uint64{"of a log": 1, "in memory": 0} {
+	for name, term := range map[string]uint64{"replicated": 1, "in memory": 0} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t, leader.Config{Term: term})
-				s := dying
+				s := withDLX
 				s.MaxLength = limit(0)
 				r.configure(s)
 				full, twice := true, 0
 				taken := make(map[queue.ID][]string)
-				r.letters.judge = func(d leader.Dead) error {
+				r.router.decide = func(d leader.Dead) error {
 					body := string(d.Message.Body)
 					if body == "other" {
 						return nil
@@ -326,15 +324,15 @@ func TestAnyNumberOfDeadLettersIsOvertaken(t *testing.T) {
 				}
 				r.publish(list...)
 				r.publish("other")
-				r.letters.take()
+				r.router.take()
 				if c := r.counts(); c.DeadLetters != n {
-					t.Fatalf("%d dead letters are pending beside one for another target", c.DeadLetters)
+					t.Fatalf("%d dead letters are pending, want only those for the blocked targets", c.DeadLetters)
 				}
-				r.letters.mu.Lock()
+				r.router.mu.Lock()
 				full = false
-				r.letters.mu.Unlock()
+				r.router.mu.Unlock()
 				time.Sleep(10 * time.Second)
-				r.letters.take()
+				r.router.take()
 				if c := r.counts(); c.DeadLetters != 0 || twice > 0 {
 					t.Errorf("%d are left, %d went to targets that had them", c.DeadLetters, twice)
 				}
@@ -346,24 +344,24 @@ func TestAnyNumberOfDeadLettersIsOvertaken(t *testing.T) {
 	}
 }
 
-// A letter that left out a full target is not overtaken by later ones when that has room again.
+// A message that skipped a full target is not overtaken when that target accepts messages again.
 func TestDeadLettersAreNotOvertakenWhenThereIsRoomAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		s := dying
+		s := withDLX
 		s.MaxLength = limit(0)
 		r.configure(s)
 		type passing struct {
 			leader.Dead
 			done func(error)
 		}
-		var under []passing
-		r.letters.later = func(d leader.Dead, done func(error)) { under = append(under, passing{d, done}) }
+		var inFlight []passing
+		r.router.later = func(d leader.Dead, done func(error)) { inFlight = append(inFlight, passing{d, done}) }
 		var taken []string
-		next := func() (answer func()) { // passes on the next one
+		next := func() (answer func()) { // routes the next message
 			synctest.Wait()
-			p := under[0]
-			under = under[1:]
+			p := inFlight[0]
+			inFlight = inFlight[1:]
 			if p.Avoid(9) {
 				return func() { p.done(&leader.Full{Target: 9, Err: errors.New("avoided")}) }
 			}
@@ -372,8 +370,8 @@ func TestDeadLettersAreNotOvertakenWhenThereIsRoomAgain(t *testing.T) {
 		}
 		r.publish("1")
 		synctest.Wait()
-		refused := under[0]
-		under = nil // before the engine goes on
+		refused := inFlight[0]
+		inFlight = nil // before the engine continues
 		refused.done(&leader.Full{Target: 9, Err: errors.New("full")})
 		time.Sleep(time.Second)
 		r.publish("2")
@@ -384,7 +382,7 @@ func TestDeadLettersAreNotOvertakenWhenThereIsRoomAgain(t *testing.T) {
 		third := next()
 		second()
 		third()
-		for synctest.Wait(); len(under) > 0; synctest.Wait() {
+		for synctest.Wait(); len(inFlight) > 0; synctest.Wait() {
 			next()()
 		}
 		want(t, "at once, and in order", taken, "1", "2", "3")
@@ -394,11 +392,11 @@ func TestDeadLettersAreNotOvertakenWhenThereIsRoomAgain(t *testing.T) {
 	})
 }
 
-// What is remembered of those that wait has a bound; beyond it others wait with them, and are not lost.
+// When the retry queues reach their memory limit, other messages wait too, and are not lost.
 func TestWhatIsKnownOfDeadLettersHasABound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		s := dying
+		s := withDLX
 		s.MaxLength = limit(0)
 		r.configure(s)
 		many := make([]queue.ID, 1<<21)
@@ -406,40 +404,39 @@ func TestWhatIsKnownOfDeadLettersHasABound(t *testing.T) {
 			many[i] = queue.ID(10 + i)
 		}
 		full := true
-		r.letters.judge = func(d leader.Dead) error {
+		r.router.decide = func(d leader.Dead) error {
 			if full && string(d.Message.Body) == "wide" {
 				return &leader.Full{Target: 9, Safe: many, Err: errors.New("full")}
 			}
 			return nil
 		}
 		r.publish("wide")
-		r.letters.take()
+		r.router.take()
 		r.publish("other")
-		r.letters.take()
+		r.router.take()
 		if c := r.counts(); c.DeadLetters != 2 {
 			t.Fatalf("%d dead letters are pending", c.DeadLetters)
 		}
-		r.letters.mu.Lock()
+		r.router.mu.Lock()
 		full = false
-		r.letters.mu.Unlock()
+		r.router.mu.Unlock()
 		time.Sleep(10 * time.Second)
-		r.letters.take()
+		r.router.take()
 		if c := r.counts(); c.DeadLetters != 0 {
 			t.Errorf("%d dead letters are left", c.DeadLetters)
 		}
 	})
 }
 
-// Letters of which one target is full and others are not wait like others: they hold up
-// nothing, and go to none twice.
+// Messages with one full target among several block nothing, and reach no target twice.
 func TestDeadLettersWaitForOneOfSeveralTargets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		s := dying
+		s := withDLX
 		s.MaxLength = limit(0)
 		r.configure(s)
 		full, twice, both := true, 0, 0
-		r.letters.judge = func(d leader.Dead) error {
+		r.router.decide = func(d leader.Dead) error {
 			switch {
 			case d.Message.Body[0] != 'f':
 				return nil
@@ -461,30 +458,29 @@ func TestDeadLettersWaitForOneOfSeveralTargets(t *testing.T) {
 		r.publish(list...)
 		r.publish("other")
 		time.Sleep(time.Minute)
-		r.letters.take()
+		r.router.take()
 		if c := r.counts(); c.DeadLetters != n || both != n {
-			t.Fatalf("%d dead letters are pending, of %d the first target was asked", c.DeadLetters, both)
+			t.Fatalf("%d dead letters are pending, and the first target got %d", c.DeadLetters, both)
 		}
-		r.letters.mu.Lock()
+		r.router.mu.Lock()
 		full = false
-		r.letters.mu.Unlock()
+		r.router.mu.Unlock()
 		time.Sleep(10 * time.Second)
-		r.letters.take()
+		r.router.take()
 		if c := r.counts(); c.DeadLetters != 0 || both != n || twice < n {
 			t.Fatalf("%d dead letters are left, the first target was asked %d times", c.DeadLetters, both)
 		}
 	})
 }
 
-// There may be room for letters that were passed on more often, whatever
-// number of others waits before them.
+// A full target may still accept messages with a higher hop count, so they do not wait behind its backlog.
 func TestDeadLettersThatCameOftenOvertakeOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		s := dying
+		s := withDLX
 		s.MaxLength = limit(0)
 		r.configure(s)
-		r.letters.judge = func(d leader.Dead) error {
+		r.router.decide = func(d leader.Dead) error {
 			if d.Message.Hops < 2 || d.Avoid(9) {
 				return &leader.Full{Target: 9, Err: errors.New("full")}
 			}
@@ -495,50 +491,50 @@ func TestDeadLettersThatCameOftenOvertakeOthers(t *testing.T) {
 			r.send(queue.Message{Body: fmt.Appendf(nil, "%d", i), TTL: queue.NoTTL, Hops: uint8(i % 2)})
 		}
 		r.send(queue.Message{Body: []byte("often"), TTL: queue.NoTTL, Hops: 2})
-		r.letters.take()
+		r.router.take()
 		if c := r.counts(); c.DeadLetters != n {
 			t.Fatalf("%d dead letters are pending, want %d", c.DeadLetters, n)
 		}
 	})
 }
 
-// What the old leader did not see arrive goes again at the new one.
+// A new leader resends the messages whose arrival was not committed.
 func TestDeadLettersGoOnAfterATakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		s := dying
+		s := withDLX
 		s.MaxLength = limit(0)
 		r.configure(s)
 		r.publish("1")
-		want(t, "arrived", r.letters.take(), "q1:1 maxlen")
-		r.letters.hold()
+		want(t, "arrived", r.router.take(), "q1:1 maxlen")
+		r.router.hold()
 		r.publish("2")
-		want(t, "on its way", r.letters.take(), "q1:2 maxlen")
-		r.succeed(resumes, "away")
-		want(t, "not before the takeover is over", r.letters.take())
-		r.letters.answer(nil)
+		want(t, "in flight", r.router.take(), "q1:2 maxlen")
+		r.changeLeader(resumes, "away")
+		want(t, "not before the takeover is over", r.router.take())
+		r.router.answer(nil)
 		time.Sleep(6 * time.Second)
-		want(t, "again", r.letters.take(), "q1:2 maxlen")
+		want(t, "again", r.router.take(), "q1:2 maxlen")
 		if c := r.counts(); c.DeadLetters != 0 {
 			t.Fatalf("Counts = %+v", c)
 		}
 	})
 }
 
-// A deleted queue goes when its dead letters are safe; for everybody else it is gone before.
+// A deleted queue disappears for clients at once, but is stored until its dead-lettered messages have arrived.
 func TestForgetWaitsForDeadLetters(t *testing.T) {
-	for name, arrives := range map[string]bool{"until they are safe": true, "not for ever": false} {
+	for name, arrives := range map[string]bool{"until they arrive": true, "until the timeout": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t, leader.Config{})
-				r.configure(dying)
+				r.configure(withDLX)
 				at, o := r.attach("a")
 				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
 				r.publish("1", "2")
 				o.take()
-				r.letters.hold()
+				r.router.hold()
 				request(t, at, settle(1, 1, leader.Reject, 1, 1))
-				want(t, "rejected", r.letters.take(), "q1:1 rejected")
+				want(t, "rejected", r.router.take(), "q1:1 rejected")
 				for range 2 { // as a reconciler does
 					if err := r.engine.Forget(t.Context(), q1); err != nil {
 						t.Fatal(err)
@@ -553,10 +549,10 @@ func TestForgetWaitsForDeadLetters(t *testing.T) {
 				}
 				time.Sleep(20 * time.Second)
 				if n := r.messages(); n != 1 {
-					t.Fatalf("%d messages while a dead letter is on its way", n)
+					t.Fatalf("%d messages while a dead letter is in flight", n)
 				}
 				if arrives {
-					r.letters.answer(nil)
+					r.router.answer(nil)
 				} else {
 					time.Sleep(11 * time.Second)
 				}

@@ -21,9 +21,8 @@ type lifecycle struct {
 // draining reports whether the queue is deleted and only waits for its dead-lettered messages.
 func (l *lifecycle) draining() bool { return !l.drainDeadline.IsZero() }
 
-// Seal ends the queue's life: it refuses further publishes, if it is unused
-// and empty as far as that is asked for. It answers how many messages were
-// ready. What is left is to delete the definition and to Forget.
+// Seal starts the deletion of a queue. If the ifUnused and ifEmpty conditions hold, the queue rejects further
+// publishes. Seal returns the number of ready messages. The caller then deletes the definition and calls Forget.
 func (e *Engine) Seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool) (uint64, error) {
 	r := e.call(ctx, func(done func(reply)) {
 		seal := func() { e.afterDeliveries(id, func() { e.seal(ctx, id, ifUnused, ifEmpty, done) }) }
@@ -65,22 +64,22 @@ func (e *Engine) seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool, 
 		done(reply{err: ErrNotEmpty})
 		return
 	}
-	q.sealing = ifUnused // no consumer comes in between
+	q.sealing = ifUnused // refuse new consumers until the commit
 	if !ifEmpty {
 		q.deletingUntil = time.Now().Add(deletionTimeout)
 	}
-	// Whether it is empty is decided by the entry itself: publishes may be ahead of it.
+	// The state machine checks again that the queue is empty, because publishes may precede this entry.
 	e.control.Submit(queue.Seal{Queue: id, IfEmpty: ifEmpty, Held: q.msgs.UnackedRanges()}, func(a queue.Answer) {
 		q.sealing = false
 		q.deletingUntil = time.Now().Add(deletionTimeout)
-		if ctx.Err() != nil || (ifEmpty && a.Count > 0) { // nobody deletes it now
+		if ctx.Err() != nil || (ifEmpty && a.Count > 0) { // the deletion will not proceed
 			q.deletingUntil = time.Time{}
 		}
 		done(reply{answer: a})
 	})
 }
 
-// Unseal lets a sealed queue take publishes again.
+// Unseal makes a sealed queue accept publishes again.
 func (e *Engine) Unseal(ctx context.Context, id queue.ID) error {
 	return e.call(ctx, func(done func(reply)) {
 		e.control.Submit(queue.Unseal{Queue: id}, func(a queue.Answer) {
@@ -162,6 +161,6 @@ func (q *queueRuntime) drainDeleted() {
 		q.ScheduleBy(q.drainDeadline)
 		return
 	}
-	q.drainDeadline = time.Now().Add(drainTimeout) // asked for once in a while
+	q.drainDeadline = time.Now().Add(drainTimeout) // limits how often the command is repeated
 	q.e.control.Submit(queue.Forget{Queue: q.id}, nil)
 }

@@ -10,18 +10,19 @@ import (
 // Details are statistics that are computed only when a single queue is requested.
 type Details struct {
 	Returns  Returns
-	Latency  time.Duration // from publishing to the answer, for the last of its group: see Log
-	Returned uint64        // ready messages that came back to the queue before
-	// Priorities is how many ready messages there are of each; nil in a queue without priorities, and in a long one.
+	Latency  time.Duration // the group's latest commit latency; see Log
+	Returned uint64        // ready messages that have been requeued
+	// Priorities counts the ready messages by priority. It is nil if the queue has no priorities or is too long to
+	// scan.
 	Priorities map[uint8]uint64
-	// When the first and the last of the messages that wait after their return are ready; zero when none does.
+	// NextRetry and LastRetry are when the first and the last delayed retry are due. They are zero if there is none.
 	NextRetry, LastRetry time.Time
 }
 
-// Returns counts messages by how often they came back to their queue.
+// Returns is a histogram of messages by their number of requeues.
 type Returns [len(ReturnBounds) + 1]uint64
 
-// ReturnBounds are the most times that the messages of each class have come back; there is no bound for the last.
+// ReturnBounds are the inclusive upper bounds of the buckets of Returns. The last bucket is unbounded.
 var ReturnBounds = [...]uint64{0, 1, 3, 7, 15}
 
 // detailScanLimit is how many messages details scans while the state is locked.

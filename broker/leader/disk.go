@@ -6,14 +6,14 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// writes finds how many messages the queues of each virtual host take under this leader. Only
-// leaders count, so a message counts once for each of its queues, however many replicas have it.
+// writes counts the messages that each virtual host stores under this leader. Followers do not count, so a message
+// counts once per queue, regardless of the number of replicas.
 type writes struct {
 	counted map[queue.ID]uint64 // queue.Queue.Published when it was last recorded, if not 0
 	fresh   map[string]uint64   // by virtual host; empty between calls of count
 }
 
-// begin leaves what came before to earlier leaders.
+// begin excludes the messages that earlier leaders have counted.
 func (w *writes) begin(s *queue.State) {
 	w.counted, w.fresh = make(map[queue.ID]uint64), make(map[string]uint64)
 	s.Each(func(sq *queue.Queue) {
@@ -36,7 +36,7 @@ func (w *writes) record(id queue.ID, sq *queue.Queue) {
 	}
 }
 
-// count counts what applied entries have brought.
+// count adds the new messages of the touched queues to their virtual hosts.
 func (w *writes) count(log Log, vhosts *stats.VHosts, touched []queue.ID) {
 	if vhosts == nil || len(touched) == 0 {
 		return

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// coldLog has on disk the messages that say so.
+// coldLog pretends that messages with the body "cold" are on disk.
 type coldLog struct {
 	leader.Log
 	repairedAt time.Time // they are corrupt until then

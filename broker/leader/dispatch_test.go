@@ -45,7 +45,7 @@ func TestRoundRobinAndPriority(t *testing.T) {
 	})
 }
 
-// Turns are taken by messages, also when they come one by one.
+// The round robin continues across passes when messages arrive one at a time.
 func TestRoundRobinOverPauses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -77,8 +77,8 @@ func TestRequeueGoesBackToItsPlaceWithTheFlag(t *testing.T) {
 	})
 }
 
-// What was lost on its way goes out behind what others have got since: without the
-// flag a consumer would take it for published later.
+// A message that was lost in transit is delivered after later ones. Without the flag, it would appear to be out of
+// order.
 func TestUnseenBehindLaterOnesHasTheFlag(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -94,7 +94,7 @@ func TestUnseenBehindLaterOnesHasTheFlag(t *testing.T) {
 	})
 }
 
-// An engine whose settlements may not be in the log says of none after them that it is.
+// After a batch with an unknown outcome, the engine confirms no later settlement.
 func TestNothingIsSettledAfterAFailedBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
@@ -174,8 +174,7 @@ func TestMarkIsReservedAheadOfDeliveries(t *testing.T) {
 	})
 }
 
-// What was settled for a no_ack consumer reaches it though it cancels meanwhile:
-// RabbitMQ, too, sends before cancel-ok what it has taken off the queue.
+// Messages that were settled for a no-ack consumer reach it before cancel-ok, as in RabbitMQ.
 func TestCancelComesBehindWhatNeedsNoAck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
@@ -197,8 +196,7 @@ func TestCancelComesBehindWhatNeedsNoAck(t *testing.T) {
 	})
 }
 
-// A requeue that an edge tells twice, as the first answer was lost with its
-// stream, makes one message ready.
+// An edge repeats a requeue because the confirmation was lost with its stream. The message is delivered once.
 func TestRequeueToldTwiceComesBackOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
@@ -220,8 +218,7 @@ func TestRequeueToldTwiceComesBackOnce(t *testing.T) {
 	})
 }
 
-// A leader whose lease runs out while it reads the messages, on a slow disk or
-// because its process is stopped, does not send them.
+// A leader does not send messages if its lease expires while it reads them, as with a slow disk or a paused process.
 func TestLeaseIsAskedForRightBeforeSending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}

@@ -43,7 +43,7 @@ type Engine struct {
 	annotationsWarned time.Time                   // when dropped annotations were last logged
 }
 
-// New makes an engine; Run starts it.
+// New creates an engine. Run starts it.
 func New(cfg Config) *Engine {
 	cfg = cfg.withDefaults()
 	e := &Engine{
@@ -65,7 +65,7 @@ func New(cfg Config) *Engine {
 	e.txs = txn.Manager{Loop: e.loop, Log: cfg.Log, Store: e.store, Batch: batch, Host: txHost{e}, Peers: cfg.TxPeers}
 	e.stats = statistics{log: cfg.Log, queues: e.queues}
 	if cfg.VHosts != nil {
-		cfg.Log.Locked(e.writes.begin) // not in Run: Publish does not wait for that
+		cfg.Log.Locked(e.writes.begin) // Publish may be called before Run
 	}
 	if cfg.Ledger != nil {
 		cfg.Log.Locked(func(s *queue.State) { s.ObserveLedgers(cfg.Term, cfg.Ledger) })
@@ -73,10 +73,9 @@ func New(cfg Config) *Engine {
 	return e
 }
 
-// Run serves until ctx ends: leadership lost, or the node stops. The log must
-// be applied up to the start of this leader's term (Raft's barrier) before. An
-// error means that the engine's picture of the log may be wrong: a leader that
-// still leads starts a new one.
+// Run serves until ctx ends, which must happen when leadership is lost or the node stops. The log must already be
+// applied up to the start of this term (a Raft barrier). An error means that the engine's view of the log may be wrong.
+// If the node is still the leader, it must then start a new engine.
 func (e *Engine) Run(ctx context.Context) error {
 	ctx = e.loop.Start(ctx)
 	defer e.loop.Close()
@@ -112,7 +111,7 @@ func (e *Engine) Run(ctx context.Context) error {
 		for _, f := range posted {
 			f()
 			if e.loop.Err() != nil {
-				return e.loop.Err() // what is in the log is not known any more, and nobody is told of it
+				return e.loop.Err() // the log's state is unknown, so no further response may be sent
 			}
 		}
 	}
@@ -171,14 +170,14 @@ func (e *Engine) touched(id queue.ID) {
 	q.Schedule()
 }
 
-// busy tells whether a queue may have something to do without consumers.
+// busy reports whether a queue may have work to do without consumers.
 func busy(sq *queue.Queue) bool {
 	s := sq.Settings()
 	return sq.PendingDeadLetters() > 0 || sq.Timed() ||
 		s.MessageTTL.Set || s.Expires.Set || s.MaxLength.Set || s.MaxLengthBytes.Set || s.MaxAge.Set
 }
 
-// forget drops a queue that was deleted and tells its consumers.
+// forget drops the runtime state of a deleted queue and cancels its consumers.
 func (e *Engine) forget(q *queueRuntime) {
 	delete(e.queues, q.id)
 	delete(e.lastAtStart, q.id) // this leader may have delivered more since
@@ -205,8 +204,8 @@ func (e *Engine) runtimeOf(id queue.ID) *queueRuntime {
 	return q
 }
 
-// Publish appends a publish batch. done is called once, in the order of the
-// calls, with the batch's answer; an error says that the outcome is not known.
+// Publish appends a publish batch. done is called once with the result, in call order. After an error, the outcome is
+// unknown.
 func (e *Engine) Publish(batch []byte, done func(queue.Answer, error)) {
 	e.cfg.Log.Propose(batch, func(answers []queue.Answer, err error) {
 		if err != nil {

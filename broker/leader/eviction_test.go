@@ -42,9 +42,9 @@ func TestPongReportsTheRaftLease(t *testing.T) {
 
 func TestSilentEdgeIsEvicted(t *testing.T) {
 	for name, silence := range map[string]func(*rig, *leader.Attachment){
-		"its stream stands":        func(*rig, *leader.Attachment) {},
-		"its stream broke":         func(_ *rig, at *leader.Attachment) { at.Detach() },
-		"it attached and fell off": func(r *rig, _ *leader.Attachment) { r.attach("a") },
+		"its stream stays open":         func(*rig, *leader.Attachment) {},
+		"its stream broke":              func(_ *rig, at *leader.Attachment) { at.Detach() },
+		"it reattached and went silent": func(r *rig, _ *leader.Attachment) { r.attach("a") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -142,7 +142,7 @@ func TestTakeoverDoesNotWaitForAProcessThatWasReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.publish("1")
-		r.succeed(resumes, "a")
+		r.changeLeader(resumes, "a")
 		o := &recorder{}
 		at, err := r.engine.Attach(leader.EdgeID{Node: "a", Epoch: 2}, o)
 		if err != nil {

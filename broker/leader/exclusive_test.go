@@ -28,8 +28,8 @@ func TestExclusiveConsumer(t *testing.T) {
 	})
 }
 
-// Until every edge has spoken nobody knows which consumers there are: an
-// exclusive one keeps its queue to itself, but for basic.get, and a queue in use stays.
+// The consumers are unknown until every edge has resumed. An exclusive consumer must still keep other consumers out
+// (but not basic.get), and a delete with if-unused must still fail.
 func TestTakeoverKeepsExclusiveConsumers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -48,7 +48,7 @@ func TestTakeoverKeepsExclusiveConsumers(t *testing.T) {
 			leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(5)},
 			leader.Subscribe{Sub: 3, Queue: q1, Consumer: x}, leader.Release{Sub: 3},
 			leader.Get{Sub: 4, Queue: q1})
-		want(t, "before a has spoken", b.take(), "2:subscribed <nil>")
+		want(t, "before a has resumed", b.take(), "2:subscribed <nil>")
 		sealed := make(chan error, 1)
 		go func() {
 			_, err := r.engine.Seal(t.Context(), q1, true, false)
@@ -61,7 +61,7 @@ func TestTakeoverKeepsExclusiveConsumers(t *testing.T) {
 		want(t, "b", got[:1], "2:cancelled queue in exclusive use")
 		for _, ev := range []string{"1:subscribed queue in exclusive use", "4:got true 1 left 1"} {
 			if !slices.Contains(got, ev) {
-				t.Errorf("b heard %q, and not %q", got, ev)
+				t.Errorf("b got %q, want %q among them", got, ev)
 			}
 		}
 		want(t, "a keeps the queue", a.take(), "7:2")
@@ -71,7 +71,7 @@ func TestTakeoverKeepsExclusiveConsumers(t *testing.T) {
 	})
 }
 
-// An exclusive consumer whose edge comes back too late has lost its place.
+// An exclusive consumer is canceled if its edge returns after another consumer has subscribed.
 func TestExclusiveConsumerThatComesTooLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -84,11 +84,11 @@ func TestExclusiveConsumerThatComesTooLate(t *testing.T) {
 		time.Sleep(6 * time.Second)
 		bt, b := r.attach("b")
 		request(t, bt, leader.Resumed{}, leader.Subscribe{Sub: 2, Queue: q1, Consumer: x})
-		want(t, "the place is free", b.take(), "2:subscribed <nil>")
+		want(t, "after the grace period", b.take(), "2:subscribed <nil>")
 		at, a := r.attach("a")
 		request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: x}, leader.Resumed{})
-		want(t, "and taken", a.take(), "1:cancelled queue in exclusive use")
+		want(t, "the late consumer", a.take(), "1:cancelled queue in exclusive use")
 		r.publish("1")
-		want(t, "it is b's", b.take(), "2:1")
+		want(t, "the new consumer", b.take(), "2:1")
 	})
 }

@@ -11,7 +11,7 @@ import (
 // futureRig has a queue with a TTL of 1 s, whose first message was stored by a clock that was two hours ahead.
 func futureRig(t *testing.T) *rig {
 	r := newRig(t, leader.Config{})
-	s := dying
+	s := withDLX
 	s.MessageTTL = limit(1000)
 	r.configure(s)
 	synctest.Wait()
@@ -27,11 +27,11 @@ func TestAnEntryFromTheFutureDoesNotStopExpiry(t *testing.T) {
 		r := futureRig(t)
 		time.Sleep(900 * time.Millisecond)
 		r.publish("2")
-		want(t, "within the TTL", r.letters.take())
+		want(t, "within the TTL", r.router.take())
 		time.Sleep(200 * time.Millisecond)
-		want(t, "after the first TTL", r.letters.take(), "q1:1 expired")
+		want(t, "after the first TTL", r.router.take(), "q1:1 expired")
 		time.Sleep(time.Second)
-		want(t, "after the second", r.letters.take(), "q1:2 expired")
+		want(t, "after the second", r.router.take(), "q1:2 expired")
 	})
 }
 
@@ -43,6 +43,6 @@ func TestARequeuedEntryFromTheFutureExpires(t *testing.T) {
 		want(t, "deliveries", o.take(), "1:subscribed <nil>", "1:1")
 		time.Sleep(2 * time.Second)
 		request(t, at, leader.Release{Sub: 1})
-		want(t, "after the requeue", r.letters.take(), "q1:1 expired")
+		want(t, "after the requeue", r.router.take(), "q1:1 expired")
 	})
 }

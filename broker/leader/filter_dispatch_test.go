@@ -54,7 +54,7 @@ func TestUnselectedMessagesExpireAndAreDropped(t *testing.T) {
 		g.publishColored("b1 r1 b2")
 		g.expect("selected", "1:r1")
 		time.Sleep(2 * time.Second)
-		want(t, "dead-lettered", g.letters.take(), "q1:b1 maxlen", "q1:b2 expired")
+		want(t, "dead-lettered", g.router.take(), "q1:b1 maxlen", "q1:b2 expired")
 	})
 }
 

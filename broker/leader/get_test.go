@@ -8,8 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// A basic.get whose edge does not wait any more takes no message: nobody would
-// ever answer for it.
+// An abandoned basic.get takes no message, because no client would settle it.
 func TestGetThatNobodyWaitsForTakesNothing(t *testing.T) {
 	leave := map[string]func(*rig, *leader.Attachment) (*leader.Attachment, *recorder){
 		"released": func(r *rig, at *leader.Attachment) (*leader.Attachment, *recorder) {
@@ -55,7 +54,6 @@ func TestGetThatNobodyWaitsForTakesNothing(t *testing.T) {
 	}
 }
 
-// A basic.get that waits while its queue is deleted is answered.
 func TestGetHearsThatItsQueueIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
@@ -66,6 +64,6 @@ func TestGetHearsThatItsQueueIsGone(t *testing.T) {
 		if err := r.engine.Forget(t.Context(), q1); err != nil {
 			t.Fatal(err)
 		}
-		want(t, "an end", o.take(), "1:cancelled no such queue")
+		want(t, "after the deletion", o.take(), "1:cancelled no such queue")
 	})
 }

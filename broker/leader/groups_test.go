@@ -245,7 +245,7 @@ func TestALateEdgeDoesNotShareAKey(t *testing.T) {
 		g := newGroupRig(t, nil, queue.Settings{})
 		g.consume(1, 2)
 		g.publishKeyed("a1 a2")
-		g.succeed(resumes)
+		g.changeLeader(resumes)
 		g.at, g.out = g.attach("b")
 		g.do(leader.Resumed{})
 		g.consume(2, 1)
@@ -279,7 +279,7 @@ func TestAWithheldDeliveryIsNotOvertaken(t *testing.T) {
 type readCounter struct {
 	*transient.Log
 	reads, pass, most atomic.Int64
-	delay             atomic.Int64 // of each read, in nanoseconds
+	delay             atomic.Int64 // the duration of each read, in nanoseconds
 }
 
 func (l *readCounter) Message(ref queue.Ref) (queue.Message, bool, error) {

@@ -9,19 +9,19 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Head is the first message of a queue, whoever has it.
+// Head is the first message of a queue, whether ready or unacknowledged.
 type Head struct {
 	Queue      queue.ID
 	Properties []byte
 }
 
-// first is where the Head of a queue lies.
+// first is the log position of a queue's Head.
 type first struct {
 	queue queue.ID
 	ref   queue.Ref
 }
 
-// firstOf finds none in a queue that is not there, that is empty, or that is a stream.
+// firstOf locates a queue's Head. Missing queues, empty queues and streams have none.
 func firstOf(sq *queue.Queue) (first, bool) {
 	if sq == nil || sq.Settings().Stream {
 		return first{}, false
@@ -30,8 +30,8 @@ func firstOf(sq *queue.Queue) (first, bool) {
 	return first{sq.ID(), it.Ref}, ok
 }
 
-// Heads reads the first messages of queues, as far as it gets until ctx ends. Those that are not there, that are
-// empty, or that are streams have none.
+// Heads reads the first message of each queue, and stops early if ctx ends. It omits missing queues, empty queues and
+// streams.
 func (e *Engine) Heads(ctx context.Context, ids []queue.ID) (heads []Head, err error) {
 	all, err := inspect(ctx, e, ids, func(s *queue.State) (all []first) {
 		for _, id := range ids {
@@ -46,7 +46,7 @@ func (e *Engine) Heads(ctx context.Context, ids []queue.ID) (heads []Head, err e
 		if ctx.Err() != nil {
 			break
 		}
-		if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // else it has been settled meanwhile, or cannot be read: who consumes it is told
+		if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // otherwise it was just settled, or its delivery will report the error
 			heads = append(heads, Head{f.queue, m.Properties})
 		}
 	}
@@ -80,7 +80,7 @@ func (e *Engine) HeadColumn(ctx context.Context, limit time.Duration, include fu
 	return c, err
 }
 
-// inLogOrder sorts what is to be read, so that an entry is fetched once however many queues begin in it.
+// inLogOrder sorts by log index, so that an entry with the heads of several queues is fetched once.
 func inLogOrder(all []first) {
 	slices.SortFunc(all, func(a, b first) int { return cmp.Compare(a.ref.Index, b.ref.Index) })
 }

@@ -62,7 +62,7 @@ func (l *Lease) Expired(now time.Time) bool {
 // Leased reports whether the engine is running and no other node can be leading its group.
 func (e *Engine) Leased() bool { return e.cfg.Log.Leased() && !e.loop.Ended() }
 
-// leaseRetry is how long an engine without a lease waits before it asks again.
+// leaseRetry is how long an engine without a lease waits before it checks again.
 const leaseRetry = 20 * time.Millisecond
 
 // checkLease reports whether the engine holds its Raft lease. If not, it schedules q to try again.

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Length is how many messages there are.
+// Length is a number of messages, by state.
 type Length struct{ Ready, Unacked uint64 }
 
 // lengths holds the message counts of the group's queues as of the last update. An unchanged queue costs nothing
@@ -16,20 +16,20 @@ type Length struct{ Ready, Unacked uint64 }
 type lengths struct {
 	known   bool                  // all queues have been counted once
 	touched map[queue.ID]struct{} // queues that changed since the last update
-	of      map[queue.ID]counted  // those that are not empty
+	of      map[queue.ID]counted  // omits empty queues
 	vhosts  map[string]Length
-	settled atomic.Pointer[map[string]Length] // what Changed told last, while nothing has changed since
+	settled atomic.Pointer[map[string]Length] // the last result of Changed; nil if it is outdated
 
-	oldest  int64        // counted.oldest of the queue where it is the least, 0 when all are
-	eldest  queue.ID     // that queue
-	passed  bool         // its message has gone
-	waiting atomic.Int64 // oldest, as of the last update
+	oldest      int64        // the lowest nonzero counted.oldest, or 0
+	oldestQueue queue.ID     // the queue with the oldest message
+	oldestGone  bool         // the oldest message has been removed
+	waiting     atomic.Int64 // oldest, as of the last update
 }
 
 type counted struct {
 	Length
 	vhost  string
-	oldest int64 // when its first message was published, in ns since 1970; 0 for none, and for a stream, which keeps them
+	oldest int64 // the first message's publish time in Unix nanoseconds; 0 for an empty queue or a stream
 }
 
 func (l *lengths) changed(id queue.ID) {
@@ -40,8 +40,7 @@ func (l *lengths) changed(id queue.ID) {
 	l.touched[id] = struct{}{}
 }
 
-// note takes over how long a queue is now. What exchanges keep in hidden queues is in none to
-// an operator.
+// note records a queue's current length. It ignores the hidden queues of exchanges.
 func (l *lengths) note(sq *queue.Queue, f *Figures) {
 	if s := sq.Settings(); s.Delays == "" && !strings.HasPrefix(s.Name, "amq.history.") {
 		now := counted{Length: Length{f.Ready, f.Unacked}, vhost: f.VHost}
@@ -54,8 +53,8 @@ func (l *lengths) note(sq *queue.Queue, f *Figures) {
 
 // findOldest scans all non-empty queues, but only when the oldest message overall has been removed.
 func (l *lengths) findOldest() {
-	if l.passed {
-		l.passed, l.oldest, l.eldest = false, 0, 0
+	if l.oldestGone {
+		l.oldestGone, l.oldest, l.oldestQueue = false, 0, 0
 		for id, c := range l.of {
 			l.age(id, c.oldest)
 		}
@@ -63,13 +62,13 @@ func (l *lengths) findOldest() {
 	l.waiting.Store(l.oldest)
 }
 
-// age notes when the first message of a queue was published.
+// age records when the first message of a queue was published.
 func (l *lengths) age(id queue.ID, oldest int64) {
 	switch {
 	case oldest != 0 && (l.oldest == 0 || oldest < l.oldest):
-		l.oldest, l.eldest = oldest, id
-	case id == l.eldest && oldest != l.oldest:
-		l.passed = true
+		l.oldest, l.oldestQueue = oldest, id
+	case id == l.oldestQueue && oldest != l.oldest:
+		l.oldestGone = true
 	}
 }
 

@@ -11,11 +11,11 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Whoever has heard of a confirm finds no more than the limit, and the newest.
+// After a confirm, a client sees only the newest messages, up to the limit.
 func TestMaxLengthDropsTheHead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		s := dying
+		s := withDLX
 		s.MaxLength = limit(3)
 		r.configure(s)
 		for i := range 10 {
@@ -24,7 +24,7 @@ func TestMaxLengthDropsTheHead(t *testing.T) {
 				t.Fatalf("after %d messages: Counts = %+v", i+1, c)
 			}
 		}
-		want(t, "the oldest died", r.letters.take(), "q1:0 maxlen", "q1:1 maxlen", "q1:2 maxlen", "q1:3 maxlen", "q1:4 maxlen", "q1:5 maxlen", "q1:6 maxlen")
+		want(t, "the oldest are dropped", r.router.take(), "q1:0 maxlen", "q1:1 maxlen", "q1:2 maxlen", "q1:3 maxlen", "q1:4 maxlen", "q1:5 maxlen", "q1:6 maxlen")
 		at, o := r.attach("a")
 		request(t, at, leader.Resumed{})
 		r.publish("10", "11")
@@ -33,11 +33,11 @@ func TestMaxLengthDropsTheHead(t *testing.T) {
 	})
 }
 
-// What consumers hold does not count, and who waits gets all that he can take.
+// Unacknowledged messages do not count, and a waiting consumer is served before the limit applies.
 func TestMaxLengthCountsWhatIsReady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		s := dying
+		s := withDLX
 		s.MaxLength = limit(2)
 		r.configure(s)
 		at, o := r.attach("a")
@@ -45,12 +45,12 @@ func TestMaxLengthCountsWhatIsReady(t *testing.T) {
 		o.take()
 		r.publish("1", "2", "3", "4", "5", "6")
 		want(t, "three credits", o.take(), "1:1", "1:2", "1:3")
-		want(t, "three are left", r.letters.take(), "q1:4 maxlen")
+		want(t, "three are left", r.router.take(), "q1:4 maxlen")
 		if c := r.counts(); c.Ready != 2 || c.Unacked != 3 {
 			t.Fatalf("Counts = %+v", c)
 		}
 		request(t, at, settle(1, 1, leader.Requeue, 1, 2))
-		want(t, "what comes back is the head", r.letters.take(), "q1:1 maxlen", "q1:2 maxlen")
+		want(t, "requeued messages are dropped first", r.router.take(), "q1:1 maxlen", "q1:2 maxlen")
 		request(t, at, settle(1, 2, leader.Ack, 3, 3), leader.Credit{Sub: 1, Messages: 5})
 		want(t, "the rest", o.take(), "settled 1", "1:5", "1:6", "settled 2")
 	})
@@ -63,10 +63,10 @@ func TestMaxLengthBytes(t *testing.T) {
 		at, o := r.attach("a")
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
 		o.take()
-		r.succeed(resumes, "a")
+		r.changeLeader(resumes, "a")
 		at, _ = r.attach("a")
 		request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: seqs(1, 1)}, leader.Resumed{})
-		s := dying
+		s := withDLX
 		s.MaxLengthBytes = limit(100)
 		r.configure(s)
 		if c := r.counts(); c.Ready != 1 || c.Unacked != 1 {
@@ -77,9 +77,9 @@ func TestMaxLengthBytes(t *testing.T) {
 			t.Fatalf("just full: Counts = %+v", c)
 		}
 		r.publish("e")
-		want(t, "as many as must", r.letters.take(), "q1:"+strings.Repeat("b", 40)+" maxlen")
+		want(t, "only the excess is dropped", r.router.take(), "q1:"+strings.Repeat("b", 40)+" maxlen")
 		request(t, at, settle(1, 1, leader.Unseen, 1, 1))
-		want(t, "the first is back", r.letters.take(), "q1:"+strings.Repeat("a", 40)+" maxlen")
+		want(t, "the first is back", r.router.take(), "q1:"+strings.Repeat("a", 40)+" maxlen")
 		r.publish(strings.Repeat("f", 101))
 		if c := r.counts(); c.Ready != 0 {
 			t.Fatalf("more than the limit by itself: Counts = %+v", c)
@@ -87,7 +87,7 @@ func TestMaxLengthBytes(t *testing.T) {
 	})
 }
 
-// Settings that change have their effect on what is in the queue.
+// A changed limit applies to the existing messages.
 func TestMaxLengthChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -108,8 +108,7 @@ func TestMaxLengthChanges(t *testing.T) {
 	})
 }
 
-// A queue that refuses what it has no room for counts what is ready: what a consumer
-// has makes room as soon as it has it.
+// With reject-publish, only ready messages count, so a delivery frees capacity at once.
 func TestRejectPublishKnowsWhatIsHeld(t *testing.T) {
 	for name, s := range map[string]queue.Settings{"messages": {MaxLength: limit(2)}, "bytes": {MaxLengthBytes: limit(2)}} {
 		t.Run(name, func(t *testing.T) {
@@ -141,9 +140,9 @@ func TestRejectPublishKnowsWhatIsHeld(t *testing.T) {
 				}
 				request(t, at, leader.Get{Sub: 2, Queue: q1})
 				want(t, "a get", o.take(), "2:got true 2* left 1")
-				r.succeed(resumes, "a")
+				r.changeLeader(resumes, "a")
 				at, _ = r.attach("a")
-				request(t, at, leader.Resumed{}) // it has forgotten 2
+				request(t, at, leader.Resumed{}) // the edge no longer holds message 2
 				synctest.Wait()
 				if got := refused(plain("8")); got != "[0]" {
 					t.Fatalf("refused %s: nothing is held at the next leader", got)
@@ -153,7 +152,6 @@ func TestRejectPublishKnowsWhatIsHeld(t *testing.T) {
 	}
 }
 
-// What a consumer has got is told to the log before it has got it.
 func TestHeldIsToldFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
@@ -162,7 +160,7 @@ func TestHeldIsToldFirst(t *testing.T) {
 		at, o := r.attach("a")
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(5)})
 		r.publish("1")
-		want(t, "and a Mark", o.take(), "2:subscribed <nil>", "2:1")
+		want(t, "the first delivery", o.take(), "2:subscribed <nil>", "2:1")
 		log.hold(true)
 		r.publish("2")
 		want(t, "not before it is committed", o.take())
@@ -171,7 +169,7 @@ func TestHeldIsToldFirst(t *testing.T) {
 	})
 }
 
-// The commit comes when the process goes on after a pause, and another leader has handed out the message meanwhile.
+// The commit arrives after a pause of the process, during which another leader may have delivered the message.
 func TestWhatWaitedForACommitNeedsTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
@@ -180,7 +178,7 @@ func TestWhatWaitedForACommitNeedsTheLease(t *testing.T) {
 		at, o := r.attach("a")
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(5)})
 		r.publish("1")
-		want(t, "and a Mark", o.take(), "2:subscribed <nil>", "2:1")
+		want(t, "the first delivery", o.take(), "2:subscribed <nil>", "2:1")
 		log.hold(true)
 		r.publish("2")
 		want(t, "not before it is committed", o.take())
@@ -193,8 +191,7 @@ func TestWhatWaitedForACommitNeedsTheLease(t *testing.T) {
 	})
 }
 
-// What waits for a commit, because the log must know that it is out, is not overtaken
-// when a policy takes the queue's limit away meanwhile.
+// A delivery that waits for the commit of the unacknowledged totals is not overtaken when a policy removes the limit.
 func TestDeliveriesKeepTheirOrderWhenTheLimitGoes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
@@ -213,7 +210,7 @@ func TestDeliveriesKeepTheirOrderWhenTheLimitGoes(t *testing.T) {
 		}()
 		synctest.Wait()
 		r.publish("2")
-		want(t, "nor does it need to", o.take())
+		want(t, "after the limit is removed", o.take())
 		log.hold(false)
 		want(t, "in order", o.take(), "1:1", "1:2")
 		if err := <-configured; err != nil {

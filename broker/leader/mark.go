@@ -30,7 +30,7 @@ func (q *queueRuntime) awaitsMark() bool { return q.msgs.Stalled && q.msgs.Mark.
 func (e *Engine) Resign(ctx context.Context) error {
 	return e.call(ctx, func(done func(reply)) {
 		e.resigning = true
-		for id := range e.lastAtStart { // nor has anybody seen what came to queues that nobody asked for here
+		for id := range e.lastAtStart { // also lower the marks of the queues that this leader has not served
 			e.runtimeOf(id)
 		}
 		e.lowerMarks(func(*queueRuntime) bool { return true }, done)
@@ -71,7 +71,7 @@ func (e *Engine) lowerMarks(include func(*queueRuntime) bool, done func(reply)) 
 	one()
 }
 
-// Stay undoes Resign: nobody has taken over.
+// Stay undoes Resign after a failed leadership transfer.
 func (e *Engine) Stay() {
 	e.loop.Post(func() {
 		e.resigning = false

@@ -21,8 +21,8 @@ func TestAnnotationsReachTheDeadLetter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.configure(queue.Settings{DeadLetters: true, DeliveryLimit: limit(0)})
-		letters := make(chan leader.Dead, 1)
-		r.letters.later = func(d leader.Dead, done func(error)) { letters <- d; done(nil) }
+		routed := make(chan leader.Dead, 1)
+		r.router.later = func(d leader.Dead, done func(error)) { routed <- d; done(nil) }
 		r.publish("a")
 		at, o := r.attach("a")
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(9)})
@@ -30,7 +30,7 @@ func TestAnnotationsReachTheDeadLetter(t *testing.T) {
 		request(t, at, modify(1, leader.Requeue, 0, leader.Modification{Annotations: []byte("first")}))
 		want(t, "a requeue that does not count against the limit", messagesOnly(o.take()), "1:a*")
 		request(t, at, modify(2, leader.Reject, 1, leader.Modification{Annotations: []byte("second")}))
-		if d := <-letters; d.Reason != queue.Rejected || string(d.Message.Extensions.Annotations()) != "second" {
+		if d := <-routed; d.Reason != queue.Rejected || string(d.Message.Extensions.Annotations()) != "second" {
 			t.Errorf("dead letter %+v", d)
 		}
 	})
@@ -67,7 +67,7 @@ func TestTheTimeOfRedeliveryReplacesTheRetryPolicy(t *testing.T) {
 				request(t, at, modify(1, leader.Fail, 0, leader.Modification{NotBefore: time.Now().Add(wait).UnixMilli()}))
 				r.publish("b")
 				time.Sleep(wait - time.Millisecond)
-				want(t, "before its time", messagesOnly(o.take()), "1:b")
+				want(t, "during the delay", messagesOnly(o.take()), "1:b")
 				time.Sleep(time.Millisecond)
 				want(t, "at its time", o.take(), "1:a*")
 				time.Sleep(time.Minute)

@@ -15,37 +15,37 @@ const MaxOperated = 1000
 // movesAhead limits the messages that one Operation has in flight. dlx.MaxBytesInFlight also applies.
 const movesAhead = 64
 
-// Destination is where an operator moves a message. It is routed like a publish, and is
-// otherwise as it was. The zero Destination is where a message goes by itself: one that is
-// delayed goes there now.
+// Destination is where an operator moves a message. Set one of Queue, Exchange and Back. The message is routed like a
+// publish, and is otherwise unchanged. The zero Destination is the message's normal target, so a delayed message is
+// routed at once.
 type Destination struct {
-	Queue    string // of the same vhost; or
-	Exchange string // with Key, if HasKey, and else its own routing key; or
+	Queue    string // a queue in the same virtual host
+	Exchange string // routes by Key if HasKey is set, and otherwise by the message's routing key
 	Key      string
 	HasKey   bool
-	Back     bool // the queue in which it died last
+	Back     bool // the queue that last dead-lettered the message
 }
 
-// Operation is what becomes of single messages at an operator's word.
+// Operation is an operator's request to move or drop individual messages.
 type Operation struct {
 	Numbers []uint64
-	Letters bool         // of pending dead letters
-	To      *Destination // nil: they are dropped, and do not go to a dead-letter exchange
+	Letters bool         // Numbers refers to pending dead-lettered messages
+	To      *Destination // if nil, the messages are dropped without dead-lettering
 }
 
-// Operated says what became of them. What is not counted was not there.
+// Operated is the result of an Operation. Messages that were not found are not counted.
 type Operated struct {
 	Done   uint64
-	Held   uint64 // consumers have them, or they are being moved already: they stay
-	Failed uint64 // could not be moved, and stay
-	Cause  string // why the first of those could not
+	Held   uint64 // skipped because they are unacknowledged or already being moved
+	Failed uint64 // still in the queue because the move failed
+	Cause  string // the error of the first failed move
 }
 
-// ErrNotMoved says why a message that an operator moves stays in its queue.
+// ErrNotMoved means that a move failed and the message stays in its queue.
 var ErrNotMoved = errors.New("not moved")
 
-// Operate drops messages that nobody holds, or moves them: they leave their queue when
-// they are safe in another. When the leadership ends meanwhile, some of them may be in both.
+// Operate drops or moves messages that no consumer holds. A moved message leaves its queue only after the target has
+// stored it. If leadership is lost in between, it may be in both queues.
 func (e *Engine) Operate(ctx context.Context, id queue.ID, o Operation) (Operated, error) {
 	results := make(chan Operated, 1)
 	r := e.call(ctx, func(done func(reply)) {
@@ -75,12 +75,12 @@ func (e *Engine) Operate(ctx context.Context, id queue.ID, o Operation) (Operate
 	return <-results, nil
 }
 
-// operation is one that is being carried out.
+// operation is an Operation in progress.
 type operation struct {
 	Operation
 	e        *Engine
 	id       queue.ID
-	left     []uint64 // numbers, ascending
+	left     []uint64 // the remaining message numbers, ascending
 	inFlight int
 	bytes    int
 	result   Operated
@@ -97,7 +97,7 @@ func (o *operation) advance() {
 		number := o.left[0]
 		o.left = o.left[1:]
 		q := o.e.runtimeOf(o.id)
-		if q == nil { // deleted, with all that is in it
+		if q == nil { // the queue was deleted
 			o.left = nil
 			break
 		}
@@ -113,10 +113,10 @@ func (o *operation) advance() {
 	}
 }
 
-// take deals with a message.
+// take moves or drops one message.
 func (o *operation) take(q *queueRuntime, seq uint64) {
 	it, ok := o.e.store.Lookup(q.id, seq)
-	restoreDelay := q.msgs.CancelDelay(seq) // an operator does not wait
+	restoreDelay := q.msgs.CancelDelay(seq) // a retry delay does not apply to operators
 	switch {
 	case q.msgs.IsUnacked(seq), q.msgs.IsReturning(seq):
 		o.result.Held++
@@ -165,7 +165,8 @@ func (o *operation) takeDeadLetter(q *queueRuntime, number uint64) {
 	}
 }
 
-// send passes a message on, if it can be read; then hears on the engine's goroutine what became of it.
+// send routes a message, and returns false if it cannot be read. The callback then receives the result on the engine's
+// goroutine.
 func (o *operation) send(q *queueRuntime, d Dead, it *queue.Item, begin func(bytes int), then func(error)) (sent bool) {
 	m, _, err := o.e.store.Message(it)
 	if err != nil {
@@ -195,7 +196,7 @@ func (o *operation) fail(err error) {
 	}
 }
 
-// moved settles a message that is safe elsewhere, or puts it back.
+// moved handles the result of a move.
 func (o *operation) moved(it queue.Item, err error) {
 	q := o.e.queues[o.id]
 	if q == nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// sight shows messages in short: number, body, (consumer), * for redelivered.
-func sight(t *testing.T, r *rig, b leader.Browse) (string, uint64) {
+// browsePage formats each message as number:body(consumer), with * if it is redelivered.
+func browsePage(t *testing.T, r *rig, b leader.Browse) (string, uint64) {
 	t.Helper()
 	s, err := r.engine.Browse(t.Context(), q1, b)
 	if err != nil {
@@ -39,25 +39,25 @@ func TestBrowsingChangesNothing(t *testing.T) {
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: c})
 		r.publish("one", "two", "three", "four", "five")
 		want(t, "two", o.take(), "1:subscribed <nil>", "1:one", "1:two")
-		request(t, at, settle(1, 1, leader.Requeue, 1, 1), leader.Credit{Sub: 1, Messages: 1}) // comes again
+		request(t, at, settle(1, 1, leader.Requeue, 1, 1), leader.Credit{Sub: 1, Messages: 1}) // causes a redelivery
 		want(t, "again", o.take(), "settled 1", "1:one*")
 		all := leader.Browse{Limit: 10, Bytes: 3}
 		for range 2 {
-			if got, next := sight(t, r, all); got != "1:one(c)* 2:two(c) 3:thr 4:fou 5:fiv" || next != 0 {
+			if got, next := browsePage(t, r, all); got != "1:one(c)* 2:two(c) 3:thr 4:fou 5:fiv" || next != 0 {
 				t.Fatalf("%s, next %d", got, next)
 			}
 		}
-		if got, next := sight(t, r, leader.Browse{After: 1, Limit: 2, Bytes: 9}); got != "2:two(c) 3:three" || next != 3 {
+		if got, next := browsePage(t, r, leader.Browse{After: 1, Limit: 2, Bytes: 9}); got != "2:two(c) 3:three" || next != 3 {
 			t.Errorf("a page: %s, next %d", got, next)
 		}
-		if got, next := sight(t, r, leader.Browse{Held: true, Limit: 10, Bytes: 9}); got != "1:one(c)* 2:two(c)" || next != 0 {
+		if got, next := browsePage(t, r, leader.Browse{Held: true, Limit: 10, Bytes: 9}); got != "1:one(c)* 2:two(c)" || next != 0 {
 			t.Errorf("held: %s, next %d", got, next)
 		}
-		if got, next := sight(t, r, leader.Browse{Held: true, Limit: 1, Bytes: 9}); got != "1:one(c)*" || next != 1 {
+		if got, next := browsePage(t, r, leader.Browse{Held: true, Limit: 1, Bytes: 9}); got != "1:one(c)*" || next != 1 {
 			t.Errorf("a page of those held: %s, next %d", got, next)
 		}
 		f := leader.Browse{Limit: 1, Bytes: 9, Match: func(m *queue.Message) bool { return m.Body[0] == 'f' }}
-		if got, next := sight(t, r, f); got != "4:four" || next != 4 {
+		if got, next := browsePage(t, r, f); got != "4:four" || next != 4 {
 			t.Errorf("filtered: %s, next %d", got, next)
 		}
 		request(t, at, leader.Credit{Sub: 1, Messages: 3})
@@ -73,7 +73,7 @@ func TestFiguresTellTheAgeOfTheOldest(t *testing.T) {
 				r.configure(s)
 				began := time.Now()
 				for i := range 4 {
-					r.send(ranked(fmt.Sprint(i+1), uint8(i)))
+					r.send(withPriority(fmt.Sprint(i+1), uint8(i)))
 					time.Sleep(time.Second)
 				}
 				ages := func(what string, ready, unacked time.Duration) {
@@ -90,18 +90,18 @@ func TestFiguresTellTheAgeOfTheOldest(t *testing.T) {
 						t.Errorf("%s: the oldest unacknowledged message came after %v, want %v", what, u, unacked)
 					}
 				}
-				ages("nobody consumes", 0, -1)
+				ages("no consumer", 0, -1)
 				at, o := r.attach("a")
 				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
 				o.take()
 				if s.MaxPriority > 0 {
-					ages("the youngest is out", 0, 3*time.Second)
+					ages("the youngest is delivered", 0, 3*time.Second)
 				} else {
-					ages("the oldest is out", time.Second, 0)
+					ages("the oldest is delivered", time.Second, 0)
 				}
 				request(t, at, leader.Credit{Sub: 1, Messages: 9})
 				o.take()
-				ages("all are out", -1, 0)
+				ages("all are delivered", -1, 0)
 			})
 		})
 	}
@@ -137,13 +137,13 @@ func TestABrowseLooksAtSoManyMessages(t *testing.T) {
 			}
 			r.publish(list...)
 		}
-		looks, calls, next := 0, 0, uint64(0)
+		examined, calls, next := 0, 0, uint64(0)
 		for calls == 0 || next > 0 {
-			_, next = sight(t, r, leader.Browse{After: next, Limit: 1, Match: func(*queue.Message) bool { looks++; return false }})
+			_, next = browsePage(t, r, leader.Browse{After: next, Limit: 1, Match: func(*queue.Message) bool { examined++; return false }})
 			calls++
 		}
-		if looks != 25_000 || calls != 3 {
-			t.Errorf("%d looks in %d calls", looks, calls)
+		if examined != 25_000 || calls != 3 {
+			t.Errorf("%d messages examined in %d calls", examined, calls)
 		}
 	})
 }
@@ -151,37 +151,36 @@ func TestABrowseLooksAtSoManyMessages(t *testing.T) {
 func TestPendingDeadLettersCanBeSeenAndDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		s := dying
+		s := withDLX
 		s.MaxLength = limit(1)
 		r.configure(s)
-		r.letters.answer(errors.New("no room"))
+		r.router.answer(errors.New("no room"))
 		r.publish("1", "2", "3")
-		r.letters.take()
-		if got, _ := sight(t, r, leader.Browse{Letters: true, Limit: 9, Bytes: 9}); got != "1:1 2:2" {
+		r.router.take()
+		if got, _ := browsePage(t, r, leader.Browse{Letters: true, Limit: 9, Bytes: 9}); got != "1:1 2:2" {
 			t.Fatalf("letters: %s", got)
 		}
 		done, err := r.engine.Operate(t.Context(), q1, leader.Operation{Letters: true, Numbers: []uint64{1, 7}})
 		if err != nil || done != (leader.Operated{Done: 1}) {
 			t.Fatalf("%+v, %v", done, err)
 		}
-		if got, _ := sight(t, r, leader.Browse{Letters: true, Limit: 9, Bytes: 9}); got != "2:2" {
+		if got, _ := browsePage(t, r, leader.Browse{Letters: true, Limit: 9, Bytes: 9}); got != "2:2" {
 			t.Errorf("letters: %s", got)
 		}
 	})
 }
 
-// Whoever gets no answer asks again. A dead letter that is being moved does not go twice for
-// that, nor to where it belongs as well.
+// A client repeats a move after a timeout. The message is neither moved twice nor also sent to its normal target.
 func TestPendingDeadLettersAreMovedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		s := dying
+		s := withDLX
 		s.MaxLength = limit(1)
 		r.configure(s)
-		r.letters.answer(errors.New("no room"))
+		r.router.answer(errors.New("no room"))
 		r.publish("1", "2")
-		r.letters.take()
-		r.letters.hold()
+		r.router.take()
+		r.router.hold()
 		move := leader.Operation{Letters: true, Numbers: []uint64{1}, To: &leader.Destination{Queue: "q2"}}
 		first := make(chan leader.Operated, 1)
 		go func() {
@@ -191,22 +190,22 @@ func TestPendingDeadLettersAreMovedOnce(t *testing.T) {
 			}
 			first <- done
 		}()
-		want(t, "on its way", r.letters.take(), "q1:1 maxlen")
+		want(t, "in flight", r.router.take(), "q1:1 maxlen")
 		if done, err := r.engine.Operate(t.Context(), q1, move); err != nil || done != (leader.Operated{Held: 1}) {
 			t.Errorf("again: %+v, %v", done, err)
 		}
 		time.Sleep(time.Minute)
-		r.letters.answer(nil)
+		r.router.answer(nil)
 		if done := <-first; done != (leader.Operated{Done: 1}) {
 			t.Errorf("%+v", done)
 		}
 		time.Sleep(time.Minute)
-		want(t, "nowhere else", r.letters.take())
+		want(t, "nowhere else", r.router.take())
 	})
 }
 
 func TestSingleMessagesAreDropped(t *testing.T) {
-	for name, s := range map[string]queue.Settings{"plain": {}, "with a TTL": {MessageTTL: limit(60_000)}, "with priorities": {MaxPriority: 5}, "that dead-letters": dying} {
+	for name, s := range map[string]queue.Settings{"plain": {}, "with a TTL": {MessageTTL: limit(60_000)}, "with priorities": {MaxPriority: 5}, "that dead-letters": withDLX} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t, leader.Config{})
@@ -223,15 +222,15 @@ func TestSingleMessagesAreDropped(t *testing.T) {
 					t.Errorf("%+v", c)
 				}
 				request(t, at, leader.Credit{Sub: 1, Messages: 9})
-				want(t, "what is left", o.take(), "1:3", "1:4", "1:6")
-				want(t, "nothing has died", r.letters.take())
+				want(t, "remaining messages", o.take(), "1:3", "1:4", "1:6")
+				want(t, "nothing is dead-lettered", r.router.take())
 			})
 		})
 	}
 }
 
-// A message that is moved is in its queue until it is safe in another, and nobody gets it
-// meanwhile; one that cannot be moved is in its place again, as if nothing had been.
+// A message stays in its queue, hidden from consumers, until the target has stored it. After a failed move, it returns
+// to its position.
 func TestSingleMessagesAreMoved(t *testing.T) {
 	for name, s := range map[string]queue.Settings{"plain": {}, "with a TTL": {MessageTTL: limit(60_000)}, "with priorities": {MaxPriority: 5}} {
 		t.Run(name, func(t *testing.T) {
@@ -239,7 +238,7 @@ func TestSingleMessagesAreMoved(t *testing.T) {
 				r := newRig(t, leader.Config{})
 				r.configure(s)
 				r.publish("1", "2", "3", "4")
-				r.letters.hold()
+				r.router.hold()
 				results := make(chan leader.Operated, 1)
 				move := func(numbers ...uint64) {
 					go func() {
@@ -251,25 +250,25 @@ func TestSingleMessagesAreMoved(t *testing.T) {
 					}()
 				}
 				move(1, 3)
-				want(t, "on their way", r.letters.take(), "q1:1 Reason(0)", "q1:3 Reason(0)")
+				want(t, "in flight", r.router.take(), "q1:1 Reason(0)", "q1:3 Reason(0)")
 				at, o := r.attach("a")
 				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
 				want(t, "another", o.take(), "1:subscribed <nil>", "1:2")
 				if n := r.messages(); n != 4 {
 					t.Fatalf("%d messages before any is safe", n)
 				}
-				r.letters.answer(errors.New("full"))
+				r.router.answer(errors.New("full"))
 				if done := <-results; done != (leader.Operated{Failed: 2, Cause: "full"}) {
 					t.Fatalf("%+v", done)
 				}
-				r.letters.answer(nil)
+				r.router.answer(nil)
 				move(3)
 				if done := <-results; done != (leader.Operated{Done: 1}) {
 					t.Fatalf("%+v", done)
 				}
 				request(t, at, leader.Credit{Sub: 1, Messages: 9})
 				if got := fmt.Sprint(o.take()); got != "[1:1* 1:4]" && got != "[1:1 1:4]" {
-					t.Errorf("what is left: %s", got)
+					t.Errorf("remaining messages: %s", got)
 				}
 				if c, all := r.counts(), r.engine.Totals(); c.Ready != 0 || c.Unacked != 3 || all.Ready != 0 || all.Unacked != 3 {
 					t.Errorf("%+v, of all queues %+v", c, all)

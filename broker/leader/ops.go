@@ -7,16 +7,16 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Counts is what queue.declare-ok and listings say of a queue.
+// Counts are the numbers that queue.declare-ok and queue listings report.
 type Counts struct {
 	Ready       uint64 // messages that wait for a consumer
 	Unacked     uint64 // delivered and not yet settled
 	Consumers   int
-	Active      int    // consumers that messages go to: at most one with a single active consumer
+	Active      int    // consumers that can receive messages; at most 1 with a single active consumer
 	DeadLetters uint64 // dead-lettered messages that have not reached their targets
 }
 
-// reply is what becomes of an operation.
+// reply is the result of a call.
 type reply struct {
 	answer  queue.Answer
 	counts  Counts
@@ -25,8 +25,8 @@ type reply struct {
 	err     error
 }
 
-// call runs f on the engine's goroutine and waits until it has replied, once.
-// Whoever called may have left by then: f leaves nothing behind for it to mend.
+// call runs f on the engine's goroutine and waits for its reply. The caller may give up first, so f must not rely on it
+// for cleanup.
 func (e *Engine) call(ctx context.Context, f func(done func(reply))) reply {
 	replies := make(chan reply, 1)
 	if !e.loop.Post(func() { f(func(r reply) { replies <- r }) }) {
@@ -42,8 +42,7 @@ func (e *Engine) call(ctx context.Context, f func(done func(reply))) reply {
 	}
 }
 
-// afterTakeover runs f once every edge has said which consumers it has and what
-// they hold.
+// afterTakeover runs f once every edge has reported its consumers and deliveries.
 func (e *Engine) afterTakeover(f func()) {
 	if e.serving {
 		f()
@@ -67,7 +66,7 @@ func (e *Engine) afterDeliveries(id queue.ID, f func()) {
 }
 
 // Counts counts the messages and consumers of a queue, for queue.declare, which counts
-// as use of the queue. It waits for the end of a takeover, before which nobody knows.
+// as use of the queue. It waits for the end of a takeover, because the numbers are unknown until then.
 func (e *Engine) Counts(ctx context.Context, id queue.ID) (Counts, error) {
 	r := e.call(ctx, func(done func(reply)) {
 		e.afterTakeover(func() { e.afterDeliveries(id, func() { e.count(id, true, done) }) })
@@ -75,7 +74,7 @@ func (e *Engine) Counts(ctx context.Context, id queue.ID) (Counts, error) {
 	return r.counts, r.err
 }
 
-// Observe counts as Counts does, for listings: it does not count as use.
+// Observe is like Counts, but does not count as use of the queue.
 func (e *Engine) Observe(ctx context.Context, id queue.ID) (Counts, error) {
 	r := e.call(ctx, func(done func(reply)) { e.afterTakeover(func() { e.count(id, false, done) }) })
 	return r.counts, r.err
@@ -94,8 +93,8 @@ func (e *Engine) count(id queue.ID, use bool, done func(reply)) {
 		}
 	}
 	q.upToDate()
-	if (use && q.msgs.Returning()) || // who has closed a channel finds again what it held
-		(q.msgs.Limited() && q.msgs.Leaving()) { // only then is it known how much there is room for
+	if (use && q.msgs.Returning()) || // a client that has closed a channel expects its messages to be ready
+		(q.msgs.Limited() && q.msgs.Leaving()) { // the length is exact only after the commit
 		e.control.afterCommit(func() { e.countNow(id, done) })
 		return
 	}
@@ -120,13 +119,12 @@ func (e *Engine) countNow(id queue.ID, done func(reply)) {
 	done(reply{counts: c})
 }
 
-// Configure creates the queue in this group, or changes its settings. It is
-// applied when Configure returns.
+// Configure creates the queue in this group, or changes its settings. It returns after the change is applied.
 func (e *Engine) Configure(ctx context.Context, id queue.ID, settings queue.Settings) error {
 	return e.Revise(ctx, queue.Revise{Queue: id, Settings: settings})
 }
 
-// Purge drops the ready and the scheduled messages and counts them; what consumers hold stays.
+// Purge drops the ready and the scheduled messages and returns their number. Unacknowledged messages stay.
 func (e *Engine) Purge(ctx context.Context, id queue.ID) (uint64, error) {
 	r := e.call(ctx, func(done func(reply)) {
 		e.afterTakeover(func() { e.afterDeliveries(id, func() { e.purge(id, done) }) })

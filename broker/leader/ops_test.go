@@ -22,7 +22,7 @@ func TestPurgeKeepsWhatIsOut(t *testing.T) {
 			t.Fatalf("Purge = %d, %v", n, err)
 		}
 		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Requeue, Spans: seqs(1, 1)}, leader.Credit{Sub: 1, Messages: 1})
-		want(t, "the one that was out is left", o.take(), "settled 1", "1:1*")
+		want(t, "the unacknowledged message remains", o.take(), "settled 1", "1:1*")
 	})
 }
 
@@ -46,21 +46,20 @@ func TestSealRefusesAsAsked(t *testing.T) {
 		if err := r.engine.Forget(t.Context(), q1); err != nil {
 			t.Fatal(err)
 		}
-		want(t, "consumers hear of it", o.take(), "1:cancelled no such queue")
+		want(t, "consumers are canceled", o.take(), "1:cancelled no such queue")
 		if _, err := r.engine.Counts(t.Context(), q1); !errors.Is(err, leader.ErrNoQueue) {
 			t.Fatalf("Counts: %v", err)
 		}
 	})
 }
 
-// A delete whose client gives up before the engine comes to it leaves the
-// queue as it was.
+// A delete whose client gives up before the engine handles it leaves the queue usable.
 func TestSealThatNobodyWaitsForLeavesTheQueueOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		for range 100 { // who hears first, the client's end or the answer, is chance
+		for range 100 { // the cancellation races with the response
 			if _, err := r.engine.Seal(ctx, q1, true, true); err == nil {
 				continue
 			} else if !errors.Is(err, leader.ErrUnavailable) {
@@ -75,7 +74,7 @@ func TestSealThatNobodyWaitsForLeavesTheQueueOpen(t *testing.T) {
 	})
 }
 
-// A queue that is on its way out has no consumers any more, or one would wait for ever.
+// A consumer that subscribed during the deletion would wait forever.
 func TestNobodyConsumesFromAQueueThatIsBeingDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -93,11 +92,11 @@ func TestNobodyConsumesFromAQueueThatIsBeingDeleted(t *testing.T) {
 			t.Fatal(err)
 		}
 		request(t, at, leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(1)})
-		want(t, "one of a queue that stays", o.take(), "2:subscribed <nil>")
+		want(t, "a consumer after Unseal", o.take(), "2:subscribed <nil>")
 	})
 }
 
-// Who has closed a channel counts what it held.
+// A client that has closed a channel sees its requeued messages as ready.
 func TestWhatGoesBackCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -113,8 +112,7 @@ func TestWhatGoesBackCounts(t *testing.T) {
 	})
 }
 
-// A consumer that stands has what is ready, though the log must first hear how far
-// deliveries go: who asks in between finds nothing that he could count or purge.
+// Messages whose delivery only waits for a mark are neither counted as ready nor purged.
 func TestWhatAConsumerIsAboutToGetIsNotReady(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -157,18 +155,18 @@ func TestWhatAConsumerIsAboutToGetIsNotReady(t *testing.T) {
 	}
 }
 
-// Dead letters have left the queue, wherever they wait.
+// Pending dead-lettered messages are no longer part of the queue.
 func TestPurgeLeavesDeadLetters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.configure(queue.Settings{DeadLetters: true})
-		r.letters.hold()
+		r.router.hold()
 		at, o := r.attach("a")
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
 		r.publish("1", "2")
 		o.take()
 		request(t, at, settle(1, 1, leader.Reject, 1, 1))
-		want(t, "on its way", r.letters.take(), "q1:1 rejected")
+		want(t, "in flight", r.router.take(), "q1:1 rejected")
 		if n, err := r.engine.Purge(t.Context(), q1); err != nil || n != 1 {
 			t.Fatalf("Purge = %d, %v", n, err)
 		}

@@ -10,19 +10,19 @@ import (
 )
 
 var (
-	// ErrNoQueue: the group does not hold the queue (any more).
+	// ErrNoQueue means that the group does not have the queue.
 	ErrNoQueue = errors.New("no such queue")
-	// ErrDying: the queue is being deleted, and will be gone in a moment, or is found to stay.
+	// ErrDying means that a deletion of the queue is in progress. The deletion may still fail.
 	ErrDying = errors.New("queue is being deleted")
-	// ErrExclusive: the queue has an exclusive consumer, or a consumer where an exclusive one was asked for.
+	// ErrExclusive means that an exclusive consumer conflicts with another consumer.
 	ErrExclusive = errors.New("queue in exclusive use")
-	// ErrSingleActive: basic.get of a queue whose single active consumer has it to itself.
+	// ErrSingleActive refuses basic.get on a quorum queue with a single active consumer.
 	ErrSingleActive = errors.New("operation not supported by a queue with a single active consumer")
-	// ErrStream: basic.get or a purge of a stream, whose messages nobody takes out.
+	// ErrStream refuses an operation that would remove messages from a stream, such as basic.get or a purge.
 	ErrStream = errors.New("operation not supported by streams")
-	// ErrUnavailable: nobody can serve the queue now, or did not in the time given. What was asked may or may not happen.
+	// ErrUnavailable means that no leader served the request in time. The request may still take effect.
 	ErrUnavailable = errors.New("queue temporarily unavailable")
-	// ErrNotLeading: this node does not lead the queue's group (any more).
+	// ErrNotLeading means that this node is not the leader of the queue's group.
 	ErrNotLeading = errors.New("not the leader of the queue's group")
 	// ErrInUse and ErrNotEmpty refuse a delete with if-unused and if-empty.
 	ErrInUse    = errors.New("queue in use")
@@ -33,21 +33,21 @@ var (
 // would block the later messages of its key.
 var ErrFilterWithGroups = errors.New("x-filter cannot be used on a queue with message groups")
 
-// EdgeID is one process of a node that AMQP clients are connected to.
+// EdgeID identifies one run of a node that accepts client connections.
 type EdgeID struct {
-	Node  string // ServerID
+	Node  string // the Raft server ID
 	Epoch uint64
 }
 
-// Consumer is what basic.consume asked for, with the credit it starts with.
+// Consumer holds the options of basic.consume and the initial credit.
 type Consumer struct {
 	Tag       string
 	NoAck     bool
 	Exclusive bool
 	Priority  int32     // x-priority, 0 by default
-	Messages  int       // first message credit; < 0: not counted
-	Bytes     int64     // first byte credit
-	Since     time.Time // when it began, by its edge's clock: the order of waiting consumers at a new leader
+	Messages  int       // initial message credit; unlimited if negative
+	Bytes     int64     // initial byte credit
+	Since     time.Time // the subscription time by the edge's clock; a new leader orders consumers by it
 	Start     Start     // where a stream's consumer or a browser begins
 
 	Filter       string         // a valid text for filter.Load; "": none
@@ -58,85 +58,81 @@ type Consumer struct {
 // Start is a position in a stream or a browsed queue. It is zero for a consumer that removes messages.
 type Start struct {
 	From From
-	Seq  uint64    // FromSeq
-	At   time.Time // FromTime
+	Seq  uint64    // used with FromSeq
+	At   time.Time // used with FromTime
 }
 
-// From says how a Start is meant.
+// From is the kind of a Start.
 type From uint8
 
-// The places in a stream where a consumer may begin.
+// The positions at which a reader can start.
 const (
-	FromFirst From = iota + 1 // the oldest message there is
-	FromLast                  // the youngest message there is
-	FromNext                  // the next that is published
-	FromSeq                   // that message, or the first behind it
-	FromTime                  // the oldest message that was appended then or later
+	FromFirst From = iota + 1 // the oldest message
+	FromLast                  // the newest message
+	FromNext                  // the next message to be published
+	FromSeq                   // the first message at or after Start.Seq
+	FromTime                  // the first message that was appended at or after Start.At
 )
 
 // Delivery is one message handed to a consumer. Its slices are immutable and may be kept.
 type Delivery struct {
 	Seq         uint64
 	Redelivered bool
-	Returned    uint32 // times it was requeued before
-	Failed      uint32 // those of them that count against the delivery limit
+	Returned    uint32 // how often the message has been requeued
+	Failed      uint32 // how many of those requeues count toward the delivery limit
 	Message     queue.Message
 	// Lease is set by the edge on deliveries that need an acknowledgement. Once it has expired,
 	// the delivery must carry the redelivered flag.
 	Lease *Lease
 }
 
-// Cost is what the delivery takes of its subscription's byte credit: body, properties,
-// extensions, and a little for what surrounds them. Leader, edge and channel
-// must count alike, or credit leaks.
+// Cost returns the byte credit that the delivery uses: its body, properties and extensions, plus a fixed overhead. The
+// leader, the edge and the channel must all use it, or credit leaks.
 func (d *Delivery) Cost() int64 { return dispatch.Cost(&d.Message) }
 
-// Span names deliveries: of the messages First to Last, those that went out with this Delivery.Returned. Each logged
-// return raises a message's count, so a return that has had its effect is not taken for one of a later delivery, by
-// whichever leader and however often it is said.
+// Span identifies the deliveries of the messages First to Last that had the given Delivery.Returned. Each committed
+// requeue increments that count. A repeated settlement therefore never matches a later delivery, even at another
+// leader.
 type Span struct {
 	First, Last uint64
 	Returned    uint32
 }
 
-// Log is where a group's batches go and its messages are read from: a Raft
-// group, or the memory of one node.
+// Log stores a group's batches and messages. It is backed by a Raft group or by one node's memory.
 type Log interface {
-	// Propose appends batch, whose ownership it takes. done is called once,
-	// from any goroutine, in the order of the calls: with one answer a command
-	// when the batch is committed and applied on this node, else with an error:
-	// ErrNotLeading when it surely was not appended, any other when that is not known.
+	// Propose appends batch and takes ownership of it. done is called once, on any goroutine, in call order. It
+	// receives one result per command when the batch is committed and applied on this node. ErrNotLeading means that
+	// the batch was not appended. After any other error, the outcome is unknown.
 	Propose(batch []byte, done func(answers []queue.Answer, err error))
-	// Message reads the message at ref. Its slices are immutable. fromDisk says that it was in memory no more.
+	// Message reads the message at ref. Its slices are immutable. fromDisk is set if it was not in memory.
 	Message(ref queue.Ref) (m queue.Message, fromDisk bool, err error)
 	// Encoded reads the message at ref in the form of queue.EncodedMessage. The result is immutable.
 	Encoded(ref queue.Ref) ([]byte, error)
-	// Locked runs f while nothing is applied to the state. f must not block.
+	// Locked runs f with the state locked, so that no entry is applied meanwhile. f must not block.
 	Locked(f func(*queue.State))
-	// Leased tells whether nobody else can be leading the group at this instant.
+	// Leased reports whether this node is certain to be the group's only leader at this instant.
 	Leased() bool
-	// Latency is how long the last batch took until it was committed and applied; 0: none was, or it takes no time.
+	// Latency returns how long the last batch took to commit and apply. It is 0 before the first batch, or if commits
+	// are immediate.
 	Latency() time.Duration
 }
 
-// Outlet carries an engine's events to one edge, in order. Send never blocks:
-// what can be in it is bounded by the credit the edge gave.
+// Outlet carries an engine's events to one edge, in order. Send never blocks, and the edge's credit bounds the backlog.
 type Outlet interface {
 	Send(Event)
 }
 
-// Event is what an engine tells an edge.
+// Event is a message from an engine to an edge.
 type Event interface{ event() }
 
-// Deliveries hands messages to a subscription, in order.
+// Deliveries carries messages for a subscription, in order.
 type Deliveries struct {
 	Sub  uint64
 	List []Delivery
 }
 
-// Subscribed answers Subscribe: Err is nil when the consumer stands. Active is
-// false when another is the single active consumer of the queue. Next is the message
-// that a stream's consumer begins with.
+// Subscribed is the response to Subscribe. Active is false if another consumer is the queue's single active one. Next
+// is the sequence number at which a reader starts.
 type Subscribed struct {
 	Sub    uint64
 	Active bool
@@ -144,7 +140,7 @@ type Subscribed struct {
 	Err    error
 }
 
-// Got answers Get. Without a message OK is false.
+// Got is the response to Get. OK is false if there was no message.
 type Got struct {
 	Sub       uint64
 	OK        bool
@@ -153,15 +149,13 @@ type Got struct {
 	Err       error
 }
 
-// Cancelled ends a subscription: asked for (Err nil), or because the queue is gone.
-// No Deliveries for Sub follow.
+// Cancelled ends a subscription, and no Deliveries follow it. Err is nil if the edge requested the cancellation.
 type Cancelled struct {
 	Sub uint64
 	Err error
 }
 
-// Active says whether from now on Sub is the one consumer that a queue with a
-// single active one delivers to.
+// Active reports that Sub has become, or is no longer, the queue's single active consumer.
 type Active struct {
 	Sub    uint64
 	Active bool
@@ -190,41 +184,42 @@ func (Active) event()     {}
 func (Position) event()   {}
 func (Settled) event()    {}
 
-// Request is what an edge asks of an engine through its attachment.
+// Request is a message from an edge to an engine.
 type Request interface{ request() }
 
-// Subscribe adds a consumer under an edge-wide unique number.
+// Subscribe adds a consumer. Sub must be unique within the edge.
 type Subscribe struct {
 	Sub      uint64
 	Queue    queue.ID
 	Consumer Consumer
 }
 
-// Resume takes a subscription up again at a new leader or over a new stream.
-// Held is what the edge's channels hold, or have answered without a Settled so far;
-// every other delivery that the leader remembers for Sub was never seen by a client.
+// Resume restores a subscription at a new leader or over a new stream. Held lists the deliveries that are
+// unacknowledged, or whose settlement Settled has not confirmed. No client has seen any other delivery that the leader
+// remembers for Sub.
 type Resume struct {
 	Sub       uint64
 	Queue     queue.ID
-	Consumer  Consumer // with the credit that is left
+	Consumer  Consumer // has the remaining credit
 	Cancelled bool     // no further deliveries, but Held is still to be settled
-	Get       bool     // what is held came by basic.get: there never was a consumer
-	Active    bool     // what Subscribed or Active said last
+	Get       bool     // the messages in Held came from basic.get, not from a consumer
+	Active    bool     // the value from the latest Subscribed or Active event
 	Held      []Span
 }
 
-// Resumed ends the Resumes of an attachment, and the Settles that follow them with all that is answered
-// without a Settled so far. They take effect with it, together.
+// Resumed follows an attachment's Resume requests and its repeated, unconfirmed Settle requests. All of them take
+// effect together when it arrives.
 type Resumed struct{}
 
-// Get asks for one message; what is delivered is held under Sub.
+// Get requests one message, which Sub then holds.
 type Get struct {
 	Sub   uint64
 	Queue queue.ID
 	NoAck bool
 }
 
-// Settle answers deliveries of Sub. Number counts an edge's settlements to this group.
+// Settle reports the outcome of deliveries to Sub. Number increases with each settlement that the edge sends to this
+// group.
 type Settle struct {
 	Sub    uint64
 	Queue  queue.ID
@@ -232,20 +227,20 @@ type Settle struct {
 	Answer Answer
 	Spans  []Span
 
-	Modification *Modification // of each of the deliveries; nil: none
+	Modification *Modification // applies to each delivery; may be nil
 }
 
-// Credit lets Sub have that much more, or less where it is negative.
+// Credit adds to the credit of Sub. The amounts may be negative.
 type Credit struct {
 	Sub      uint64
 	Messages int
 	Bytes    int64
 }
 
-// Cancel ends the deliveries of Sub; what it holds stays held.
+// Cancel ends the deliveries to Sub, which keeps its unacknowledged messages.
 type Cancel struct{ Sub uint64 }
 
-// Release ends Sub: what it holds is requeued.
+// Release ends Sub and requeues its unacknowledged messages.
 type Release struct{ Sub uint64 }
 
 // Ping renews the edge's delivery lease. An edge that has sent one must keep sending them, or it is evicted.

@@ -15,64 +15,63 @@ func TestPrioritiesAreStrictAndInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.configure(queue.Settings{MaxPriority: 3})
-		r.send(plain("1"), ranked("2", 1), ranked("3", 3), ranked("4", 9), ranked("5", 1))
+		r.send(plain("1"), withPriority("2", 1), withPriority("3", 3), withPriority("4", 9), withPriority("5", 1))
 		at, o := r.attach("a")
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(3)})
 		want(t, "9 counts as 3", o.take(), "1:subscribed <nil>", "1:3", "1:4", "1:2")
-		r.send(ranked("6", 2), ranked("7", 3))
+		r.send(withPriority("6", 2), withPriority("7", 3))
 		o.take()
 		request(t, at, settle(1, 1, leader.Requeue, 4, 4), settle(1, 2, leader.Unseen, 2, 2), leader.Credit{Sub: 1, Messages: 10})
-		// 1, too, has the flag: what goes out below one that was lost on its way may be older.
-		want(t, "what comes back has its priority still", o.take(), "settled 2", "1:4*", "1:7", "1:6", "1:2*", "1:5", "1:1*")
+		// Message 1 is flagged too, like every number below a message that was lost in transit.
+		want(t, "requeued messages keep their priority", o.take(), "settled 2", "1:4*", "1:7", "1:6", "1:2*", "1:5", "1:1*")
 	})
 }
 
-// As in RabbitMQ's quorum queues.
+// RabbitMQ's quorum queues behave the same way.
 func TestMessagesWithoutAPriorityMayHaveOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.configure(queue.Settings{Quorum: true, MaxPriority: 31, DefaultPriority: 4})
 		zero := plain("1")
 		zero.HasPriority = true
-		r.send(zero, plain("2"), ranked("3", 3), ranked("4", 5), ranked("5", 4))
+		r.send(zero, plain("2"), withPriority("3", 3), withPriority("4", 5), withPriority("5", 4))
 		at, o := r.attach("a")
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(9)})
-		want(t, "4 for who names none", o.take(), "1:subscribed <nil>", "1:4", "1:2", "1:5", "1:3", "1:1")
+		want(t, "the default priority is 4", o.take(), "1:subscribed <nil>", "1:4", "1:2", "1:5", "1:3", "1:1")
 	})
 }
 
-// Overtaking is no redelivery.
 func TestOvertakenMessagesAreNotFlagged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.configure(queue.Settings{MaxPriority: 1})
 		at, o := r.attach("a")
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
-		r.send(plain("1"), ranked("2", 1), plain("3"), ranked("4", 1))
+		r.send(plain("1"), withPriority("2", 1), plain("3"), withPriority("4", 1))
 		want(t, "first", o.take(), "1:subscribed <nil>", "1:2")
 		request(t, at, settle(1, 1, leader.Ack, 2, 2), leader.Credit{Sub: 1, Messages: 10})
 		want(t, "the others", o.take(), "1:4", "1:1", "1:3", "settled 1")
 	})
 }
 
-// Limits drop what would be delivered next; TTLs end what is anywhere.
+// A limit drops the next message to be delivered. A TTL applies at any position.
 func TestPrioritiesWithLimitsAndTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		s := dying
+		s := withDLX
 		s.MaxPriority, s.MaxLength = 2, limit(3)
 		r.configure(s)
-		r.send(plain("1"), ranked("2", 2), ranked("3", 1), ranked("4", 2))
-		want(t, "the next to be delivered", r.letters.take(), "q1:2 maxlen")
-		m := ranked("5", 1)
+		r.send(plain("1"), withPriority("2", 2), withPriority("3", 1), withPriority("4", 2))
+		want(t, "the next to be delivered", r.router.take(), "q1:2 maxlen")
+		m := withPriority("5", 1)
 		m.TTL = time.Second
 		r.send(m)
-		want(t, "and again", r.letters.take(), "q1:4 maxlen")
+		want(t, "and again", r.router.take(), "q1:4 maxlen")
 		time.Sleep(1100 * time.Millisecond)
-		want(t, "its time is over", r.letters.take(), "q1:5 expired")
+		want(t, "after its TTL", r.router.take(), "q1:5 expired")
 		at, o := r.attach("a")
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(9)})
-		want(t, "what is left", o.take(), "1:subscribed <nil>", "1:3", "1:1")
+		want(t, "remaining messages", o.take(), "1:subscribed <nil>", "1:3", "1:1")
 	})
 }
 
@@ -82,25 +81,24 @@ func TestPrioritiesAfterATakeover(t *testing.T) {
 		r.configure(queue.Settings{MaxPriority: 5})
 		at, o := r.attach("a")
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(2)})
-		r.send(ranked("1", 1), ranked("2", 5), ranked("3", 3), ranked("4", 4))
+		r.send(withPriority("1", 1), withPriority("2", 5), withPriority("3", 3), withPriority("4", 4))
 		want(t, "two", o.take(), "1:subscribed <nil>", "1:2", "1:4")
-		r.succeed(resumes, "a")
-		synctest.Wait() // until it has begun: what comes later nobody can have seen
+		r.changeLeader(resumes, "a")
+		synctest.Wait() // messages published after the engine has started are not flagged
 		at, o = r.attach("a")
 		request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: seqs(2, 2)}, leader.Resumed{})
-		r.send(ranked("5", 4))
+		r.send(withPriority("5", 4))
 		o.take()
 		bt, b := r.attach("b")
 		request(t, bt, leader.Resumed{}, leader.Subscribe{Sub: 7, Queue: q1, Consumer: consumer(9)})
 		want(t, "the rest, flagged as far as an earlier leader may have delivered them", b.take(), "7:subscribed <nil>", "7:4*", "7:5", "7:3*", "7:1*")
 		request(t, at, leader.Release{Sub: 1})
-		want(t, "what a held", b.take(), "7:2*")
+		want(t, "the message of edge a", b.take(), "7:2*")
 	})
 }
 
-// Against a model: whatever is published and returned, the next delivery is the
-// oldest of the highest priority. There are times when no message has one, and a quorum
-// queue puts nothing in order.
+// After any sequence of publishes and requeues, the next delivery is the oldest message of the highest priority. In
+// some phases no message has a priority, so a quorum queue stops sorting.
 func TestPrioritiesAgainstAModel(t *testing.T) {
 	for _, quorum := range []bool{false, true} {
 		t.Run(fmt.Sprintf("quorum %v", quorum), func(t *testing.T) { againstAModel(t, quorum) })
@@ -129,7 +127,7 @@ func againstAModel(t *testing.T, quorum bool) {
 				if i/100%2 == 0 {
 					p = 0
 				}
-				r.send(ranked(fmt.Sprint(next), p))
+				r.send(withPriority(fmt.Sprint(next), p))
 				ready = append(ready, message{seq: next, priority: min(p, 4)})
 				next++
 			case n < 8:

@@ -88,7 +88,7 @@ func TestScheduledMessagesAreReleasedInOrderAndOnTime(t *testing.T) {
 		if n, late := counted.Released.Load(), counted.Lateness.Load(); n != 2 || late != 0 {
 			t.Errorf("counted %d releases that were %d ms late", n, late)
 		}
-		r.succeed(resumes)
+		r.changeLeader(resumes)
 		time.Sleep(59 * time.Minute)
 		want(t, "under the next leader", r.listed(), "now", "past", "a", "b", "c")
 	})
@@ -97,7 +97,7 @@ func TestScheduledMessagesAreReleasedInOrderAndOnTime(t *testing.T) {
 func TestTTLStartsAtTheRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		r.send(dueIn(time.Minute, mortal("a", 10*time.Second)))
+		r.send(dueIn(time.Minute, withTTL("a", 10*time.Second)))
 		time.Sleep(69 * time.Second)
 		want(t, "9 s after the release", r.listed(), "a")
 		time.Sleep(2 * time.Second)
@@ -142,17 +142,17 @@ func TestCancelAndRescheduleInADelayedMessageExchange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.configure(queue.Settings{Delays: "x"})
-		r.send(identified(mortal("a", 3*time.Minute)), identified(mortal("b", time.Minute)), dueIn(time.Hour, mortal("c", 2*time.Minute)))
+		r.send(identified(withTTL("a", 3*time.Minute)), identified(withTTL("b", time.Minute)), dueIn(time.Hour, withTTL("c", 2*time.Minute)))
 		want(t, "delayed", r.scheduled(), "b", "c", "a")
 		r.change("b", moveTo(10*time.Minute), 1)
 		r.change("a", cancellation, 1)
 		want(t, "after the changes", r.scheduled(), "c", "b")
 		time.Sleep(10*time.Minute - time.Millisecond)
-		if routed := r.letters.take(); len(routed) != 1 {
+		if routed := r.router.take(); len(routed) != 1 {
 			t.Errorf("routed %q, want c alone", routed)
 		}
 		time.Sleep(time.Millisecond)
-		if routed := r.letters.take(); len(routed) != 1 || r.messages() != 0 {
+		if routed := r.router.take(); len(routed) != 1 || r.messages() != 0 {
 			t.Errorf("routed %q, want b, which is the last", routed)
 		}
 	})

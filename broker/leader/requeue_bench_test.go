@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/transient"
 )
 
-// counter is a consumer that answers nothing by itself.
+// counter is a consumer that counts deliveries and settles none.
 type counter struct{ got chan int }
 
 func (c counter) Send(ev leader.Event) {
@@ -18,8 +18,7 @@ func (c counter) Send(ev leader.Event) {
 	}
 }
 
-// An operation is one message that goes back and comes again, while the consumer
-// leaves a hundred thousand unacknowledged.
+// One operation requeues and redelivers one message, while 100,000 are unacknowledged.
 func BenchmarkRequeueAmongManyUnacknowledged(b *testing.B) {
 	const unacked = 100_000
 	var engine *leader.Engine

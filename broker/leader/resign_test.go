@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// marks writes down the Marks that go into the log.
+// marks records the proposed Mark commands.
 type marks struct {
 	leader.Log
 	mu   sync.Mutex
@@ -39,8 +39,7 @@ func (l *marks) take() (list []queue.Mark) {
 	return list
 }
 
-// A leader that hands over says how far deliveries came, and delivers nothing more; if
-// it stays after all, it reserves anew before it goes on.
+// A resigning leader lowers the mark and stops delivering. If it remains the leader, it first reserves again.
 func TestAResigningLeaderSaysHowFarItCame(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &marks{}
@@ -56,7 +55,7 @@ func TestAResigningLeaderSaysHowFarItCame(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := log.take(); !slices.Equal(got, []queue.Mark{{Queue: q1, Seq: 3, Term: 7}}) {
-			t.Errorf("the last word is %+v", got)
+			t.Errorf("the final mark is %+v", got)
 		}
 		request(t, at, leader.Credit{Sub: 1, Messages: 1})
 		if got := o.take(); len(got) != 0 {
@@ -75,8 +74,7 @@ func TestAResigningLeaderSaysHowFarItCame(t *testing.T) {
 	})
 }
 
-// What a leader that crashed had reserved is taken back by its successor when that hands over,
-// whether it has served the queue or not: what came meanwhile has been seen by nobody.
+// A resigning leader also lowers the mark of a crashed predecessor, even in a queue that it never served.
 func TestAResigningLeaderTakesBackWhatAnEarlierOneReserved(t *testing.T) {
 	for _, served := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -105,7 +103,7 @@ func TestAResigningLeaderTakesBackWhatAnEarlierOneReserved(t *testing.T) {
 	}
 }
 
-// While nothing can be committed the handover does not wait for ever.
+// A leadership transfer does not wait forever for a commit.
 func TestResigningEndsWithItsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
@@ -127,8 +125,8 @@ func TestResigningEndsWithItsContext(t *testing.T) {
 	})
 }
 
-// Its word may be committed after it was given up: until then nothing goes out by what
-// was reserved before, for the next leader would take it for never seen.
+// The lower mark may be committed after Resign has timed out. Deliveries must not use the old reservation meanwhile,
+// because the next leader would not flag them.
 func TestAResignedLeaderThatStaysWaitsForItsWord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
@@ -150,7 +148,7 @@ func TestAResignedLeaderThatStaysWaitsForItsWord(t *testing.T) {
 			r.engine.Stay()
 		}
 		request(t, at, leader.Credit{Sub: 1, Messages: 2})
-		want(t, "while its word is under way", o.take())
+		want(t, "while the lower mark is in flight", o.take())
 		log.hold(false)
 		want(t, "after it", o.take(), "1:2", "1:3")
 		r.state(func(q *queue.Queue) {

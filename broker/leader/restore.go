@@ -11,9 +11,9 @@ import (
 // RestorePatience is how long the due messages of a partly restored queue wait for the restore to make progress.
 const RestorePatience = schedule.RestorePatience
 
-// RestoreStatus is what a restore needs to know about a queue before it loads messages.
+// RestoreStatus describes a queue to a restore that is about to load messages.
 type RestoreStatus struct {
-	Backup   uint64 // of the queue's latest restore; 0 if there was none
+	Backup   uint64 // the backup ID of the queue's latest restore, or 0
 	Loaded   uint64 // messages of that backup
 	Complete bool
 	Numbered bool // it preserves sequence numbers; a leader below level 4 may not report this

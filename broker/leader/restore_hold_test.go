@@ -30,7 +30,7 @@ func TestDueMessagesWaitForARestoreUnlessItStops(t *testing.T) {
 		}
 		r.send(dueIn(time.Second, plain("live")))
 		load("b", 2, false)
-		r.succeed(resumes)
+		r.changeLeader(resumes)
 		time.Sleep(time.Minute)
 		load("a", 1, false)
 		want(t, "during the restore", r.listed())

@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 )
 
-// buffers keeps what an edge says while it resumes, which is no more than it holds. All of it takes effect at once, so
-// that nothing is delivered, dropped or elected by half of it.
+// buffers stores r if the edge is resuming, and reports whether it did. The requests then take effect together, so that
+// no delivery, drop or election is based on partial state. The edge's subscriptions and deliveries bound the buffer.
 func (at *attachment) buffers(r Request) bool {
 	_, begins := r.(Resume)
 	if _, ends := r.(Resumed); ends || (!begins && at.resuming == nil) {
@@ -17,7 +17,7 @@ func (at *attachment) buffers(r Request) bool {
 	return true
 }
 
-// resume takes up a subscription from an earlier stream or an earlier leader.
+// resume restores a subscription from an earlier stream or an earlier leader.
 func (e *Engine) resume(at *attachment, r Resume) {
 	q := e.runtimeOf(r.Queue)
 	old := at.before[r.Sub]
@@ -37,7 +37,7 @@ func (e *Engine) resume(at *attachment, r Resume) {
 	s := newSub(at, r.Sub, q, r.Consumer, !r.Cancelled)
 	rivals := q.dispatch.Rivals(&s.Consumer, previous)
 	err := q.dispatch.Open(&s.Consumer, previous)
-	if len(rivals) > 0 && e.serving { // it came too late: another has its place
+	if len(rivals) > 0 && e.serving { // it missed the takeover, and a conflicting consumer has subscribed since
 		err = ErrExclusive
 	}
 	if err != nil {
@@ -71,7 +71,7 @@ func (e *Engine) resume(at *attachment, r Resume) {
 	}
 }
 
-// resumed ends an edge's Resumes: what it did not take up is gone.
+// resumed applies the buffered requests, and releases the subscriptions that the edge did not resume.
 func (e *Engine) resumed(at *attachment) {
 	// The edge still lists the messages whose settlement is in flight. It must not claim and settle them again.
 	for _, s := range e.control.Uncommitted() {

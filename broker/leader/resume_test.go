@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// delivering is a queue whose messages went to a consumer at edge a, as far as its credit goes.
+// delivering returns a queue that has delivered messages to a consumer on edge a, up to its credit.
 func delivering(t *testing.T, s queue.Settings, credit int, bodies ...string) *rig {
 	r := newRig(t, leader.Config{})
 	r.configure(s)
@@ -22,7 +22,7 @@ func delivering(t *testing.T, s queue.Settings, credit int, bodies ...string) *r
 	return r
 }
 
-// resumeSlowly lets edge a come back, and leaves the engine all the time between two of its requests.
+// resumeSlowly attaches edge a again, and waits for the engine to become idle after each request.
 func (r *rig) resumeSlowly(requests ...leader.Request) *recorder {
 	at, o := r.attach("a")
 	for _, each := range append(requests, leader.Resumed{}) {
@@ -59,12 +59,12 @@ func TestALimitDropsNothingThatWasLostWithAStream(t *testing.T) {
 	})
 }
 
-// An edge that missed the takeover still answers for what nobody else has got, though that stands in line by then.
+// An edge that missed the takeover can still settle a message that is ready again but was not redelivered.
 func TestAnswersOfALateEdgeCount(t *testing.T) {
 	for answer, events := range map[leader.Answer][]string{leader.Fail: {"1:1*", "settled 1"}, leader.Ack: {"settled 1"}} {
 		synctest.Test(t, func(t *testing.T) {
 			r := delivering(t, queue.Settings{MaxPriority: 5, MaxLength: limit(100)}, 1, "1")
-			r.succeed(resumes, "a")
+			r.changeLeader(resumes, "a")
 			time.Sleep(time.Minute)
 			for range 2 {
 				o := r.resumeSlowly(leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(5), Held: seqs(1, 1)}, settle(1, 1, answer, 1, 1))
@@ -77,11 +77,11 @@ func TestAnswersOfALateEdgeCount(t *testing.T) {
 	}
 }
 
-// A group that begins again may have lost returns with the end of its log.
+// A forced recovery may lose requeues with the end of the log.
 func TestADeliveryThatIsAheadOfTheLogIsHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := delivering(t, queue.Settings{}, 1, "1")
-		r.succeed(resumes, "a")
+		r.changeLeader(resumes, "a")
 		ack := settleAgain(1, 1, leader.Ack, 1, 3)
 		o := r.resumeSlowly(leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(1), Held: ack.Spans}, ack)
 		want(t, "nothing again", o.take(), "settled 1")

@@ -9,12 +9,12 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// retrying is a queue whose returned messages wait.
+// retrying returns settings that delay requeued messages.
 func retrying(which queue.Retry) queue.Settings {
 	return queue.Settings{Quorum: true, Retry: which, RetryMin: limit(1000), RetryMax: limit(2500)}
 }
 
-// What failed waits for each time that it did, up to the most; others do not wait for it.
+// The delay grows with each failure, up to the maximum, and does not block other messages.
 func TestFailedMessagesWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -31,16 +31,15 @@ func TestFailedMessagesWait(t *testing.T) {
 		request(t, at, leader.Credit{Sub: 1, Messages: 10})
 		for i, wait := range []time.Duration{time.Second, 2 * time.Second, 2500 * time.Millisecond, 2500 * time.Millisecond} {
 			time.Sleep(wait - time.Millisecond)
-			want(t, "before its time", o.take())
+			want(t, "during the delay", o.take())
 			time.Sleep(time.Millisecond)
-			want(t, "when its time has come", o.take(), "1:1*")
+			want(t, "after the delay", o.take(), "1:1*")
 			request(t, at, settleAgain(1, uint64(i)+2, leader.Fail, 1, uint32(i)+1))
 			o.take()
 		}
 	})
 }
 
-// Which messages wait depends on how they came back.
 func TestWhichMessagesWait(t *testing.T) {
 	for _, test := range []struct {
 		name   string
@@ -72,7 +71,7 @@ func TestWhichMessagesWait(t *testing.T) {
 	}
 }
 
-// A new leader does not know since when a message waits, and is not early.
+// A new leader does not know when a delay began, and must not end it early.
 func TestWaitsBeginAnewWithALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -84,18 +83,18 @@ func TestWaitsBeginAnewWithALeader(t *testing.T) {
 		request(t, at, settle(1, 1, leader.Requeue, 1, 1))
 		o.take()
 		time.Sleep(900 * time.Millisecond)
-		r.succeed(resumes)
+		r.changeLeader(resumes)
 		at, o = r.attach("b")
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(9)})
-		want(t, "what never came back", o.take(), "1:subscribed <nil>", "1:2*")
+		want(t, "the message that was not requeued", o.take(), "1:subscribed <nil>", "1:2*")
 		time.Sleep(999 * time.Millisecond)
-		want(t, "before its time", o.take())
+		want(t, "during the delay", o.take())
 		time.Sleep(time.Millisecond)
-		want(t, "when its time has come", o.take(), "1:1*")
+		want(t, "after the delay", o.take(), "1:1*")
 	})
 }
 
-// What waits counts against limits, is purged, expires, and goes where an operator says.
+// A delayed message can be purged, can expire, and can be dropped by an operator.
 func TestWaitingMessagesAreInTheQueue(t *testing.T) {
 	for name, end := range map[string]func(*testing.T, *rig){
 		"purged": func(t *testing.T, r *rig) {
@@ -114,7 +113,7 @@ func TestWaitingMessagesAreInTheQueue(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t, leader.Config{})
 				r.configure(retrying(queue.RetryAll))
-				r.send(mortal("1", 500*time.Millisecond))
+				r.send(withTTL("1", 500*time.Millisecond))
 				at, o := r.attach("a")
 				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(9)})
 				o.take()
@@ -134,7 +133,7 @@ func TestWaitingMessagesAreInTheQueue(t *testing.T) {
 	}
 }
 
-// A queue that is full drops what is ready, for what waits it still has.
+// Delayed messages count toward a limit, but only ready messages are dropped.
 func TestWaitingMessagesCountAgainstLimits(t *testing.T) {
 	for name, set := range map[string]func(*queue.Settings){
 		"length": func(s *queue.Settings) { s.MaxLength = limit(2) }, "bytes": func(s *queue.Settings) { s.MaxLengthBytes = limit(2) },
@@ -152,14 +151,14 @@ func TestWaitingMessagesCountAgainstLimits(t *testing.T) {
 				request(t, at, settle(1, 1, leader.Fail, 1, 1), leader.Cancel{Sub: 1})
 				o.take()
 				if all, err := r.engine.All(t.Context()); err != nil || len(all) != 1 || all[0].Delayed != 1 {
-					t.Errorf("figures: %+v, %v", all, err)
+					t.Errorf("statistics: %+v, %v", all, err)
 				}
 				r.publish("2")
 				r.publish("3")
 				synctest.Wait()
 				time.Sleep(5 * time.Second)
 				request(t, at, leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(9)})
-				want(t, "what is left", o.take(), "2:subscribed <nil>", "2:1*", "2:3")
+				want(t, "remaining messages", o.take(), "2:subscribed <nil>", "2:1*", "2:3")
 			})
 		})
 	}

@@ -24,46 +24,46 @@ type rig struct {
 	done    chan struct{}
 	session queue.Session
 	seq     uint64
-	unused  told
-	expired told
-	letters letterbox
-	broken  error // with which the engine may end
+	unused  reported
+	expired reported
+	router  fakeRouter
+	broken  error // an error that Run is allowed to return
 }
 
-// told are the queues that an engine has told of.
-type told struct {
+// reported records the queues that an engine has passed to a callback.
+type reported struct {
 	mu  sync.Mutex
 	ids []queue.ID
 }
 
-func (l *told) add(id queue.ID) {
+func (l *reported) add(id queue.ID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.ids = append(l.ids, id)
 }
 
-// list waits until nothing moves.
-func (l *told) list() []queue.ID {
+// list returns the queues once the engine is idle.
+func (l *reported) list() []queue.ID {
 	synctest.Wait()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.ids)
 }
 
-// letterbox is where dead letters go.
-type letterbox struct {
-	mu    sync.Mutex
-	err   error // what it answers
-	judge func(leader.Dead) error
-	later func(leader.Dead, func(error)) // answers by itself
-	holds bool                           // it does not answer yet
-	got   []string
-	waits []func(error)
+// fakeRouter receives the dead-lettered messages.
+type fakeRouter struct {
+	mu     sync.Mutex
+	err    error // the default result
+	decide func(leader.Dead) error
+	later  func(leader.Dead, func(error)) // if set, handles every message
+	holds  bool                           // results are withheld
+	got    []string
+	waits  []func(error)
 
-	exchange string // of the last dead letter
+	exchange string // the exchange of the last dead-lettered message
 }
 
-func (b *letterbox) put(_ context.Context, s queue.Settings, d leader.Dead, done func(error)) {
+func (b *fakeRouter) put(_ context.Context, s queue.Settings, d leader.Dead, done func(error)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.later != nil {
@@ -76,15 +76,15 @@ func (b *letterbox) put(_ context.Context, s queue.Settings, d leader.Dead, done
 		b.waits = append(b.waits, done)
 		return
 	}
-	if b.judge != nil {
-		done(b.judge(d))
+	if b.decide != nil {
+		done(b.decide(d))
 		return
 	}
 	done(b.err)
 }
 
-// answer sets what is answered from now on, and answers all that waits.
-func (b *letterbox) answer(err error) {
+// answer sets the result for all withheld and future messages.
+func (b *fakeRouter) answer(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.err, b.holds = err, false
@@ -94,15 +94,15 @@ func (b *letterbox) answer(err error) {
 	b.waits = nil
 }
 
-// hold lets everything wait for an answer.
-func (b *letterbox) hold() {
+// hold withholds the results until answer is called.
+func (b *fakeRouter) hold() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.holds = true
 }
 
-// take waits until nothing moves and returns what came since.
-func (b *letterbox) take() []string {
+// take waits until the engine is idle, and returns the messages since the last call.
+func (b *fakeRouter) take() []string {
 	synctest.Wait()
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -136,8 +136,8 @@ func (r *rig) configure(s queue.Settings) {
 	}
 }
 
-// succeed lets a new leader take over from this one, whose edges are asked as announce says.
-func (r *rig) succeed(announce func(leader.EdgeID) (bool, error), edges ...string) {
+// changeLeader replaces the engine with a new one, which calls announce for each edge.
+func (r *rig) changeLeader(announce func(leader.EdgeID) (bool, error), edges ...string) {
 	r.t.Helper()
 	synctest.Wait()
 	r.end()
@@ -153,7 +153,7 @@ func (r *rig) succeed(announce func(leader.EdgeID) (bool, error), edges ...strin
 
 func resumes(leader.EdgeID) (bool, error) { return true, nil }
 
-// counts asks for what a passive declare answers.
+// counts returns the result of a passive declare.
 func (r *rig) counts() leader.Counts {
 	r.t.Helper()
 	c, err := r.engine.Counts(r.t.Context(), q1)
@@ -163,7 +163,7 @@ func (r *rig) counts() leader.Counts {
 	return c
 }
 
-// state shows the queue as it is in the log.
+// state calls f with the queue's replicated state.
 func (r *rig) state(f func(*queue.Queue)) {
 	r.t.Helper()
 	r.log.Locked(func(s *queue.State) {
@@ -184,24 +184,24 @@ func (r *rig) messages() (n uint64) {
 
 func limit(n int64) queue.Limit { return queue.Limit{Set: true, N: n} }
 
-// plain is a message without a TTL and a priority.
+// plain returns a message with neither a TTL nor a priority.
 func plain(body string) queue.Message {
 	return queue.Message{RoutingKey: "q1", Body: []byte(body), TTL: queue.NoTTL}
 }
 
-func mortal(body string, ttl time.Duration) queue.Message {
+func withTTL(body string, ttl time.Duration) queue.Message {
 	m := plain(body)
 	m.TTL = ttl
 	return m
 }
 
-func ranked(body string, priority uint8) queue.Message {
+func withPriority(body string, priority uint8) queue.Message {
 	m := plain(body)
 	m.Priority = priority
 	return m
 }
 
-// start lets a new engine lead over the same log.
+// start runs a new engine on the same log.
 func (r *rig) start(cfg leader.Config) {
 	switch log := cfg.Log.(type) {
 	case *slowLog:
@@ -218,7 +218,7 @@ func (r *rig) start(cfg leader.Config) {
 		cfg.Log = r.log
 	}
 	cfg.Unused, cfg.Expired = r.unused.add, r.expired.add
-	cfg.DeadLetter = r.letters.put
+	cfg.DeadLetter = r.router.put
 	engine := leader.New(cfg)
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -262,7 +262,7 @@ func (r *rig) sendTo(id queue.ID, list ...queue.Message) (refused []uint32) {
 	return refused
 }
 
-// recorder is an edge: it keeps what it is told.
+// recorder is an edge that records its events.
 type recorder struct {
 	mu     sync.Mutex
 	events []leader.Event
@@ -274,7 +274,7 @@ func (o *recorder) Send(ev leader.Event) {
 	o.events = append(o.events, ev)
 }
 
-// take waits until nothing moves and returns what came since, in short form.
+// take waits until the engine is idle, and formats the events since the last call.
 func (o *recorder) take() []string {
 	synctest.Wait()
 	o.mu.Lock()
@@ -350,14 +350,14 @@ func want(t *testing.T, what string, got []string, want ...string) {
 
 func seqs(first, last uint64) []leader.Span { return []leader.Span{{First: first, Last: last}} }
 
-// slowLog is a log without a lease at times, and whose answers take long.
+// slowLog is a log that can lose its lease and delay the results of proposals.
 type slowLog struct {
 	*transient.Log
 	mu      sync.Mutex
-	lease   func() bool // nil: held
+	lease   func() bool // if nil, the lease is held
 	holding bool
 	waiting []func()
-	broken  error // what answers that were kept back say
+	broken  error // the error for the delayed results
 }
 
 func (l *slowLog) Leased() bool {
@@ -378,14 +378,14 @@ func (l *slowLog) Propose(batch []byte, done func([]queue.Answer, error)) {
 	})
 }
 
-// leased says from now on what Leased answers.
+// leased makes Leased call f.
 func (l *slowLog) leased(f func() bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lease = f
 }
 
-// fail answers with err what was kept back.
+// fail completes the delayed proposals with err.
 func (l *slowLog) fail(err error) {
 	l.mu.Lock()
 	l.broken = err
@@ -393,7 +393,7 @@ func (l *slowLog) fail(err error) {
 	l.hold(false)
 }
 
-// hold keeps answers back until it is called with false.
+// hold delays the results until it is called with false.
 func (l *slowLog) hold(on bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 type ScheduleQuery struct {
 	After queue.ScheduleKey
 	Limit int
-	Bytes int // of each body
+	Bytes int // bodies are truncated to this size
 }
 
 // SchedulePage is a page of scheduled messages in the order of their due times.

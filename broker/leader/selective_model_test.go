@@ -68,7 +68,7 @@ type oracle struct {
 	messages map[uint64]*oracleMessage
 	clients  map[uint64]*oracleClient
 	last     uint64 // sequence number
-	numbers  uint64 // of subscriptions and settlements
+	numbers  uint64 // the last number given to a subscription or settlement
 	exact    bool   // the redelivered flag has had no reason to be conservative
 	holding  bool   // commits are delayed
 	pauses   bool   // a key may wait for its holder: time has passed, so it may be yielded, or it had several holders

@@ -41,13 +41,13 @@ func TestANewLeaderDiscardsNothingUntilItsSettingsAreVerified(t *testing.T) {
 func TestIfEmptyWaitsForDeadLettersAndThenRefuses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		r.letters.hold()
+		r.router.hold()
 		r.configure(queue.Settings{MaxLength: limit(0), DeadLetters: true})
 		r.publish("a")
 		if _, err := r.engine.Seal(t.Context(), q1, false, true); !errors.Is(err, leader.ErrNotEmpty) {
 			t.Errorf("with a pending dead letter: %v, want ErrNotEmpty", err)
 		}
-		time.AfterFunc(100*time.Millisecond, func() { r.letters.answer(nil) })
+		time.AfterFunc(100*time.Millisecond, func() { r.router.answer(nil) })
 		if _, err := r.engine.Seal(t.Context(), q1, false, true); err != nil {
 			t.Errorf("with a dead letter that arrives: %v", err)
 		}
@@ -94,12 +94,12 @@ func TestANewLeaderUsesTheCurrentDeadLetterExchange(t *testing.T) {
 			verified := make(chan struct{})
 			r := newRig(t, leader.Config{SettingsVerified: verified})
 			r.configure(old)
-			r.send(mortal("1", time.Second), mortal("2", time.Second))
+			r.send(withTTL("1", time.Second), withTTL("2", time.Second))
 			time.Sleep(time.Minute)
-			want(t, name+", before the verification", r.letters.take())
+			want(t, name+", before the verification", r.router.take())
 			r.configure(queue.Settings{DeadLetters: true, DeadLetterExchange: "new"})
 			close(verified)
-			if got := r.letters.take(); len(got) != 2 {
+			if got := r.router.take(); len(got) != 2 {
 				t.Errorf("%s: dead-lettered %q, want 2 messages", name, got)
 			}
 		})
@@ -158,11 +158,11 @@ func TestRemovingATTLWithItsDeadLetterExchangeDiscardsNothing(t *testing.T) {
 				t.Fatal(err)
 			}
 			synctest.Wait()
-			if sent := r.letters.take(); len(sent)+int(r.messages()) != 1 {
+			if sent := r.router.take(); len(sent)+int(r.messages()) != 1 {
 				t.Errorf("%s: dead-lettered %q and kept %d", name, sent, r.messages())
 			}
-			if expiresFirst && r.letters.exchange != "dlx" {
-				t.Errorf("%s: dead-lettered to the exchange %q", name, r.letters.exchange)
+			if expiresFirst && r.router.exchange != "dlx" {
+				t.Errorf("%s: dead-lettered to the exchange %q", name, r.router.exchange)
 			}
 		})
 	}

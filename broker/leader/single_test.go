@@ -14,7 +14,7 @@ func settle(sub, number uint64, a leader.Answer, first, last uint64) leader.Sett
 	return leader.Settle{Sub: sub, Queue: q1, Number: number, Answer: a, Spans: seqs(first, last)}
 }
 
-// settleAgain answers the delivery of a message that had come back so often.
+// settleAgain settles a message that has been requeued the given number of times.
 func settleAgain(sub, number uint64, a leader.Answer, seq uint64, returned uint32) leader.Settle {
 	s := settle(sub, number, a, seq, seq)
 	s.Spans[0].Returned = returned
@@ -36,7 +36,7 @@ func TestSingleActiveConsumer(t *testing.T) {
 			leader.Subscribe{Sub: 3, Queue: q1, Consumer: consumer(10)},
 			leader.Subscribe{Sub: 4, Queue: q1, Consumer: high},
 			leader.Subscribe{Sub: 5, Queue: q1, Consumer: x})
-		want(t, "the first is it, and none can be exclusive", o.take(), "1:subscribed <nil>",
+		want(t, "the first is active, and none can be exclusive", o.take(), "1:subscribed <nil>",
 			"2:subscribed <nil>, waits", "3:subscribed <nil>, waits", "4:subscribed <nil>, waits", "5:subscribed queue in exclusive use")
 		r.publish("1", "2")
 		want(t, "all go to it", o.take(), "1:1", "1:2")
@@ -46,17 +46,17 @@ func TestSingleActiveConsumer(t *testing.T) {
 		request(t, at, leader.Cancel{Sub: 1})
 		want(t, "the highest priority follows", o.take(), "1:cancelled <nil>", "4:active true")
 		r.publish("3")
-		want(t, "it gets what comes next", o.take(), "4:3")
+		want(t, "it gets new messages", o.take(), "4:3")
 		request(t, at, settle(1, 1, leader.Requeue, 1, 1))
-		want(t, "and what comes back", o.take(), "settled 1", "4:1*")
+		want(t, "it gets requeued messages", o.take(), "settled 1", "4:1*")
 		request(t, at, leader.Release{Sub: 4})
 		want(t, "then the oldest", o.take(), "2:active true", "2:1*", "2:3*")
 		request(t, at, leader.Get{Sub: 9, Queue: q1})
-		want(t, "basic.get may take what is there", o.take(), "9:got false  left 0")
+		want(t, "basic.get is allowed", o.take(), "9:got false  left 0")
 	})
 }
 
-// As in RabbitMQ, where quorum queues refuse it.
+// RabbitMQ's quorum queues refuse it too.
 func TestGetOfASingleActiveQuorumQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -67,7 +67,7 @@ func TestGetOfASingleActiveQuorumQueue(t *testing.T) {
 	})
 }
 
-// A better consumer of a quorum queue takes over once the present one has answered.
+// In a quorum queue, a consumer with a higher priority takes over once the active one has settled its messages.
 func TestSingleActiveYieldsToAHigherPriority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -87,12 +87,12 @@ func TestSingleActiveYieldsToAHigherPriority(t *testing.T) {
 	})
 }
 
-// The active consumer stays it at the next leader, whoever speaks first; the others keep their order.
+// The active consumer and the order of the standbys do not depend on which edge resumes first.
 func TestSingleActiveSurvivesATakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.configure(queue.Settings{SingleActive: true})
-		r.succeed(resumes, "a", "b")
+		r.changeLeader(resumes, "a", "b")
 		now := time.Now()
 		old, middle, young := consumer(10), consumer(10), consumer(10)
 		old.Since, middle.Since, young.Since = now.Add(-3*time.Second), now.Add(-2*time.Second), now.Add(-time.Second)
@@ -101,22 +101,22 @@ func TestSingleActiveSurvivesATakeover(t *testing.T) {
 			leader.Subscribe{Sub: 3, Queue: q1, Consumer: consumer(10)})
 		at, a := r.attach("a")
 		r.publish("1")
-		want(t, "nothing before all have spoken", b.take(), "3:subscribed <nil>, waits")
+		want(t, "nothing before all have resumed", b.take(), "3:subscribed <nil>, waits")
 		request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: middle, Active: true}, leader.Resumed{})
-		want(t, "a's consumer was it", a.take(), "1:1")
-		want(t, "b's wait", b.take())
+		want(t, "the consumer on edge a stays active", a.take(), "1:1")
+		want(t, "the consumers on edge b wait", b.take())
 		request(t, at, leader.Release{Sub: 1})
 		want(t, "the oldest follows", b.take(), "2:active true", "2:1*")
 	})
 }
 
-// Nobody claims to be it: its edge has died with the leader.
+// The active consumer's edge has failed together with the leader.
 func TestSingleActiveIsElectedAfterATakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.configure(queue.Settings{SingleActive: true})
 		r.publish("1")
-		r.succeed(func(id leader.EdgeID) (bool, error) {
+		r.changeLeader(func(id leader.EdgeID) (bool, error) {
 			if id.Node == "dead" {
 				return false, errors.New("refused")
 			}
@@ -130,7 +130,7 @@ func TestSingleActiveIsElectedAfterATakeover(t *testing.T) {
 	})
 }
 
-// A stream that breaks under a living leader changes nothing.
+// Reconnecting to the same leader does not change the active consumer.
 func TestSingleActiveOverANewStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -148,6 +148,6 @@ func TestSingleActiveOverANewStream(t *testing.T) {
 		request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(10), Cancelled: true, Held: seqs(1, 1)},
 			leader.Resume{Sub: 2, Queue: q1, Consumer: consumer(10)}, leader.Resumed{})
 		r.publish("2")
-		want(t, "a cancelled one is it no more", o.take(), "2:active true", "2:2")
+		want(t, "a cancelled one is no longer active", o.take(), "2:active true", "2:2")
 	})
 }

@@ -16,36 +16,35 @@ type Figures struct {
 	Queue       queue.ID
 	VHost       string
 	Ready       uint64 // messages that wait for a consumer
-	Delayed     uint64 // of these, returned ones that have to wait before they have any
+	Delayed     uint64 // the part of Ready that waits for a delayed retry
 	Unacked     uint64 // delivered and not yet settled
 	Scheduled   uint64 // not due yet, and not part of Ready or Bytes
 	DeadLetters uint64
-	DeadBytes   uint64 // of their bodies
-	Bytes       uint64 // of the bodies of all messages
+	DeadBytes   uint64 // body bytes of the pending dead-lettered messages
+	Bytes       uint64 // body bytes of all messages
 	OutBytes    uint64 // body bytes of the unacknowledged messages, where known
 	Spilled     uint64 // messages of a transient queue that are on disk; an estimate
 	Consumers   int
-	Starved     bool   // somebody consumes, and messages wait all the same
-	Unread      uint64 // of a stream: what the consumer that is behind most has not got
+	Starved     bool   // messages are ready although the queue has consumers
+	Unread      uint64 // the lag of a stream's slowest consumer, in messages
 	Published   uint64
-	Before      Length      // as Changed told last
-	Gone        bool        // Changed tells so of a deleted queue
-	Events      stats.Tally // since this node leads it; but for publishes, which are those of all time
+	Before      Length      // the length at the previous call of Changed
+	Gone        bool        // set by Changed for a deleted queue
+	Events      stats.Tally // counted since this node became the leader; Published covers the queue's lifetime
 
 	Duplicates       uint64 // dropped by deduplication, since the queue was created
-	DeduplicationIDs uint64 // in its windows
+	DeduplicationIDs uint64 // the number of IDs in its deduplication windows
 
 	RestoreIncomplete bool `json:",omitempty"` // a restore has begun and is not complete
 
-	// When the oldest message that waits, and the oldest that is held, were published; zero
-	// when there is none.
+	// The publish times of the oldest ready and the oldest unacknowledged message, or zero if there is none.
 	OldestReady, OldestUnacked time.Time
 
 	Ledger *queue.Ledger // only from All and These; nil below level 4
 
 	GroupStats
 
-	Details // for who asks about one queue alone
+	Details // set only if a single queue is requested
 }
 
 // GroupStats are the statistics of a queue with message groups.
@@ -57,7 +56,7 @@ type GroupStats struct {
 	KeyWaiting uint64
 }
 
-// Oldest is when the oldest of all was published.
+// Oldest returns the publish time of the oldest message.
 func (f *Figures) Oldest() time.Time {
 	if f.OldestReady.IsZero() || (!f.OldestUnacked.IsZero() && f.OldestUnacked.Before(f.OldestReady)) {
 		return f.OldestUnacked
@@ -65,29 +64,29 @@ func (f *Figures) Oldest() time.Time {
 	return f.OldestReady
 }
 
-// Memory is about what a queue takes beside the bodies of its messages, which are in the log.
+// Memory estimates the queue's memory use, without the message bodies, which are in the log.
 func (f *Figures) Memory() uint64 {
 	const queueBytes, heldBytes = 1 << 10, 64
 	return queueBytes + heldBytes*f.Unacked
 }
 
-// Row is what is sampled of a queue, by stats.QueueSchema.
+// Row returns the queue's sampled values in the order of stats.QueueSchema.
 func (f *Figures) Row() []uint64 { return f.AppendRow(make([]uint64, 0, len(stats.QueueSchema))) }
 
-// AppendRow appends it to a row.
+// AppendRow appends the values of Row to row.
 func (f *Figures) AppendRow(row []uint64) []uint64 {
 	t := f.Events
 	t[stats.Publish] = f.Published
 	return stats.AppendQueueRow(row, f.Ready, f.Unacked, f.DeadLetters, &t)
 }
 
-// At is one column of it.
+// At returns one column of Row.
 func (f *Figures) At(column int) float64 {
-	var row [16]uint64 // on the stack: there are many queues
+	var row [16]uint64 // avoids an allocation for each queue
 	return float64(f.AppendRow(row[:0])[column])
 }
 
-// Value is one figure of a queue.
+// Value is one statistic of a queue.
 type Value struct {
 	Queue queue.ID
 	Value float64
@@ -154,7 +153,7 @@ const (
 	oldestScanLimitAll = 64
 )
 
-// idle says whether there is nothing to tell of a queue.
+// idle reports whether the queue has no statistics worth listing.
 func (f *Figures) idle() bool {
 	return f.Published == 0 && f.DeduplicationIDs == 0 && f.Consumers == 0 && f.DeadLetters == 0 && f.Scheduled == 0 &&
 		!f.RestoreIncomplete && (f.Ledger == nil || f.Ledger.Counts == nil)
@@ -182,17 +181,17 @@ func (e *Engine) All(ctx context.Context) ([]Figures, error) {
 	})
 }
 
-// Values are what of says of the queues, where that is anything but 0, in no order. It may be
-// called after ctx has ended. When the oldest messages were published is only known if ages are wanted.
-func (e *Engine) Values(ctx context.Context, ages bool, of func(*Figures) float64) ([]Value, error) {
+// Values calls metric for each queue and returns the nonzero results, unordered. metric may be called after ctx has
+// ended. OldestReady and OldestUnacked are set only if ages is true.
+func (e *Engine) Values(ctx context.Context, ages bool, metric func(*Figures) float64) ([]Value, error) {
 	return inspect(ctx, e, nil, func(s *queue.State) (list []Value) {
-		var f Figures // reused, because it escapes to the heap; of must not keep it
+		var f Figures // reused, because it escapes to the heap; metric must not keep it
 		s.Each(func(sq *queue.Queue) {
 			f = e.stats.of(sq)
 			if ages {
 				f.OldestReady, f.OldestUnacked = e.stats.oldest(sq, oldestScanLimitAll)
 			}
-			if v := of(&f); v != 0 {
+			if v := metric(&f); v != 0 {
 				list = append(list, Value{sq.ID(), v})
 			}
 		})
@@ -246,7 +245,7 @@ func inspect[T any](ctx context.Context, e *Engine, exact []queue.ID, read func(
 	}
 }
 
-// settling brings queues up to date, and says whether one of them is being cut to its limit.
+// settling brings queues up to date, and reports whether one with a length limit has settlements in flight.
 func (e *Engine) settling(ids []queue.ID) (cutting bool) {
 	for _, id := range ids {
 		if q := e.queues[id]; q != nil {

@@ -12,8 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// A queue's figures say what is there and what happened to it; those that changed are found
-// without a look at the others, and the lengths of all add up.
+// Statistics report a queue's contents and events. Changed lists only the changed queues, and sums the lengths of all.
 func TestFiguresOfQueues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -40,7 +39,7 @@ func TestFiguresOfQueues(t *testing.T) {
 			}
 		}
 		r.publish("a", "b")
-		check("the first look lists nothing", "map[/:{2 0}]")
+		check("the first call lists nothing", "map[/:{2 0}]")
 		check("nothing changed", "map[/:{2 0}]")
 		r.publish("c", "d", "e")
 		check("published", "map[/:{5 0}] 1:[5 5 0 5 0 0 0 0 0 0 0 0 0 0]")
@@ -60,7 +59,7 @@ func TestFiguresOfQueues(t *testing.T) {
 		if values, err := r.engine.Values(t.Context(), false, func(f *leader.Figures) float64 { return float64(f.Ready) }); err != nil || !slices.Equal(values, []leader.Value{{Queue: q1, Value: 2}}) {
 			t.Errorf("values: %v, %v", values, err)
 		}
-		now := time.Now() // no time goes by here
+		now := time.Now() // virtual time has not advanced
 		if these, err := r.engine.These(t.Context(), []queue.ID{7, q1}); err != nil || len(these) != 1 || !these[0].OldestReady.Equal(now) ||
 			!these[0].OldestUnacked.Equal(now) || these[0].Events != all[0].Events {
 			t.Errorf("these: %+v, %v", these, err)
@@ -83,7 +82,7 @@ func TestHowOftenMessagesCameBack(t *testing.T) {
 			request(t, at, settleAgain(1, n+1, leader.Requeue, 1, uint32(n)), leader.Credit{Sub: 1, Messages: 1})
 		}
 		o.take()
-		for ids, want := range map[int]leader.Returns{1: {2, 0, 1}, 2: {}} { // nobody goes through the messages of all queues of a list
+		for ids, want := range map[int]leader.Returns{1: {2, 0, 1}, 2: {}} { // details are computed only for a single queue
 			if these, err := r.engine.These(t.Context(), []queue.ID{q1, 7}[:ids]); err != nil || len(these) != 1 || these[0].Returns != want {
 				t.Errorf("asked about %d: %+v, %v; want %v", ids, these, err, want)
 			}
@@ -91,14 +90,14 @@ func TestHowOftenMessagesCameBack(t *testing.T) {
 	})
 }
 
-// Who asks about one queue hears which of its messages are ready, by their priorities, and when those that wait will be.
+// The details of a queue count its ready messages by priority, and give the times of its delayed retries.
 func TestWhatIsReadyByPriority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		settings := retrying(queue.RetryFailed)
 		settings.MaxPriority = 9
 		r.configure(settings)
-		r.send(ranked("1", 9), ranked("2", 9), ranked("3", 9), ranked("4", 2), ranked("5", 9))
+		r.send(withPriority("1", 9), withPriority("2", 9), withPriority("3", 9), withPriority("4", 2), withPriority("5", 9))
 		at, o := r.attach("x")
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(3)})
 		o.take()
@@ -109,14 +108,14 @@ func TestWhatIsReadyByPriority(t *testing.T) {
 		if err != nil || len(these) != 1 {
 			t.Fatalf("%+v, %v", these, err)
 		}
-		d := these[0].Details // 1 waits, 2 is back, 3 is held
+		d := these[0].Details // 1 is delayed, 2 is requeued, and 3 is unacknowledged
 		if fmt.Sprint(d.Priorities) != "map[2:1 9:2]" || d.Returned != 1 || !d.NextRetry.Equal(now.Add(time.Second)) || !d.LastRetry.Equal(d.NextRetry) {
 			t.Errorf("%+v", d)
 		}
 	})
 }
 
-// The first message is the first one whoever has it, until somebody has settled it.
+// A message remains the head of its queue until it is settled.
 func TestHeadsOfQueues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -183,7 +182,6 @@ func TestTheOldestMessageOfAllQueues(t *testing.T) {
 	})
 }
 
-// What a queue is cut to is what is shown of it.
 func TestFiguresOfAQueueThatIsCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})

@@ -29,7 +29,7 @@ func from(f leader.From) leader.Start    { return leader.Start{From: f} }
 func fromSeq(seq uint64) leader.Start    { return leader.Start{From: leader.FromSeq, Seq: seq} }
 func fromTime(at time.Time) leader.Start { return leader.Start{From: leader.FromTime, At: at} }
 
-// What is read stays, for everybody, and credit is all that bounds a reader.
+// Reading removes no messages, and only credit limits a reader.
 func TestAStreamIsReadAndKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStream(t, queue.Settings{})
@@ -52,7 +52,7 @@ func TestAStreamIsReadAndKept(t *testing.T) {
 		request(t, at, leader.Credit{Sub: 1, Messages: 2})
 		want(t, "credit lets one read on", o.take(), "1:3", "1:4")
 		r.publish("6")
-		want(t, "who waits gets what comes", o.take(), "2:6")
+		want(t, "a waiting reader gets new messages", o.take(), "2:6")
 		request(t, at, leader.Release{Sub: 2}, leader.Credit{Sub: 1, Messages: 5})
 		want(t, "nothing has come back", o.take(), "1:5", "1:6")
 		unread(0)
@@ -72,10 +72,10 @@ func TestWhereAReaderBegins(t *testing.T) {
 			{from(leader.FromFirst), "1 2 3 4 5 6 7"},
 			{from(leader.FromLast), "5 6 7"},
 			{from(leader.FromNext), "6 7"},
-			{from(0), "6 7"}, // whoever does not say
+			{from(0), "6 7"}, // the default
 			{fromSeq(1), "1 2 3 4 5 6 7"},
 			{fromSeq(4), "4 5 6 7"},
-			{fromSeq(7), "7"}, // not there yet
+			{fromSeq(7), "7"}, // not published yet
 			{fromTime(begin.Add(-time.Hour)), "1 2 3 4 5 6 7"},
 			{fromTime(begin.Add(time.Minute)), "3 4 5 6 7"},
 			{fromTime(begin.Add(time.Hour)), "3 4 5 6 7"},
@@ -105,7 +105,7 @@ func TestWhereAReaderBegins(t *testing.T) {
 	})
 }
 
-// Wherever it is led next, a reader goes on where it was, also one that has got nothing yet.
+// A reader keeps its position across a leader change, even if it has not received anything yet.
 func TestAReaderGoesOnAtANewLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStream(t, queue.Settings{})
@@ -116,7 +116,7 @@ func TestAReaderGoesOnAtANewLeader(t *testing.T) {
 			leader.Subscribe{Sub: 1, Queue: q1, Consumer: reader(2, from(leader.FromFirst))},
 			leader.Subscribe{Sub: 2, Queue: q1, Consumer: reader(9, from(leader.FromNext))})
 		want(t, "before", o.take(), "1:subscribed <nil>", "1:1", "1:2", "2:subscribed <nil>")
-		r.succeed(resumes, "a")
+		r.changeLeader(resumes, "a")
 		r.publish("4")
 		at, o = r.attach("a")
 		request(t, at,
@@ -127,14 +127,14 @@ func TestAReaderGoesOnAtANewLeader(t *testing.T) {
 	})
 }
 
-// A publish may be faster than the definition: who reads already knows what it reads.
+// A publish may create the queue before its settings arrive. The reader's start position identifies it as a stream.
 func TestAStreamThatAPublishHasMade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStream(t, queue.Settings{})
 		if err := r.engine.Forget(t.Context(), q1); err != nil {
 			t.Fatal(err)
 		}
-		r.send(mortal("1", time.Second), ranked("2", 9))
+		r.send(withTTL("1", time.Second), withPriority("2", 9))
 		synctest.Wait()
 		at, o := r.attach("a")
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: reader(9, from(leader.FromFirst))})
@@ -142,7 +142,7 @@ func TestAStreamThatAPublishHasMade(t *testing.T) {
 		r.configure(queue.Settings{Stream: true})
 		time.Sleep(time.Minute)
 		r.publish("3")
-		want(t, "what comes then", o.take(), "1:3")
+		want(t, "a later message", o.take(), "1:3")
 		if n := r.messages(); n != 3 {
 			t.Errorf("%d messages are left of a stream, want 3", n)
 		}
@@ -162,7 +162,7 @@ func TestNobodyTakesOutOfAStream(t *testing.T) {
 	})
 }
 
-// The head goes by the segment, and never what is within the limit nor the last segment.
+// Retention removes whole segments. It keeps the last segment, and all messages within the limit.
 func TestRetention(t *testing.T) {
 	publish := func(r *rig, n int) {
 		for range n {
@@ -179,7 +179,7 @@ func TestRetention(t *testing.T) {
 		r := newStream(t, queue.Settings{MaxLengthBytes: limit(50), SegmentBytes: limit(20)})
 		publish(r, 6)
 		if got := first(r); got != 1 {
-			t.Errorf("of 60 bytes all but %d went, where 40 would be left", got-1)
+			t.Errorf("%d messages were removed, although less than the limit remains", got-1)
 		}
 		publish(r, 1)
 		if got := first(r); got != 3 {
@@ -193,11 +193,11 @@ func TestRetention(t *testing.T) {
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: reader(1, fromSeq(2))})
 		synctest.Wait()
 		if d, ok := o.events[1].(leader.Deliveries); !ok || d.List[0].Seq != 103 {
-			t.Errorf("who asks for what has gone gets %+v, want the first there is", o.events)
+			t.Errorf("a reader at a removed offset got %+v, want the oldest message", o.events)
 		}
 		r.configure(queue.Settings{Stream: true, MaxLengthBytes: limit(0), SegmentBytes: limit(20)})
 		if got := first(r); got != 107 {
-			t.Errorf("without room the last segment begins with %d, want 107", got)
+			t.Errorf("with a limit of 0, the last segment begins with %d, want 107", got)
 		}
 	})
 	synctest.Test(t, func(t *testing.T) {
@@ -215,10 +215,10 @@ func TestRetention(t *testing.T) {
 		}
 		publish(r, 2)
 		if got := first(r); got != 7 {
-			t.Errorf("it begins with %d, want 7: the youngest of that segment is young", got)
+			t.Errorf("it begins with %d, want 7: that segment has a recent message", got)
 		}
 	})
-	synctest.Test(t, func(t *testing.T) { // by segments of RabbitMQ's size
+	synctest.Test(t, func(t *testing.T) { // with RabbitMQ's default segment size
 		r := newStream(t, queue.Settings{MaxLengthBytes: limit(0), MaxAge: limit(1)})
 		publish(r, 50)
 		time.Sleep(time.Hour)
@@ -228,7 +228,7 @@ func TestRetention(t *testing.T) {
 	})
 }
 
-// A reader that begins far back does not pull everything into memory, and all of them get on.
+// Readers that start far back all make progress, in events of bounded size.
 func TestReadersShare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStream(t, queue.Settings{})

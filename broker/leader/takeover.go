@@ -17,9 +17,8 @@ type takeover struct {
 	lastAtStart map[queue.ID]uint64 // each queue's last sequence number at the start, if its mark was higher
 }
 
-// takeOver asks every edge what it holds, before anything is delivered:
-// messages that an earlier leader may have handed out must not go to another
-// consumer while the first one lives and can answer.
+// takeOver asks every edge for its unacknowledged messages before anything is delivered. A message from an earlier
+// leader must not go to a second consumer while the first can still settle it.
 func (e *Engine) takeOver(ctx context.Context) {
 	e.startBusyQueues()
 	e.txs.Start(ctx)
@@ -61,9 +60,8 @@ func (e *Engine) limitTakeover() {
 	e.loop.At(&check, began.Add(takeoverPoll))
 }
 
-// startBusyQueues takes up the queues that may have something to do by themselves, and notes how far
-// the others were when this leader began: numbers that an earlier one has reserved beyond that
-// were of no message yet.
+// startBusyQueues starts the queues that may have work to do without consumers. It also fills lastAtStart: an earlier
+// leader cannot have delivered reserved numbers that had no message yet.
 func (e *Engine) startBusyQueues() {
 	var list []*queueRuntime
 	e.cfg.Log.Locked(func(s *queue.State) {
@@ -92,7 +90,7 @@ func (e *Engine) announceTo(ctx context.Context, edge EdgeID) {
 					e.pending[edge] = true
 				}
 			})
-			return // it resumes by itself
+			return // the edge will send Resumed
 		}
 		if err == nil || e.cfg.EdgeGone(edge) {
 			e.loop.Post(func() { e.arrived(edge) })
@@ -105,7 +103,7 @@ func (e *Engine) announceTo(ctx context.Context, edge EdgeID) {
 	}
 }
 
-// arrived notes that edge has said what it holds, or never will.
+// arrived stops waiting for an edge, and ends the takeover if it was the last.
 func (e *Engine) arrived(edge EdgeID) {
 	maps.DeleteFunc(e.pending, func(p EdgeID, _ bool) bool { // an earlier process of the node has exited
 		return p.Node == edge.Node && p.Epoch <= edge.Epoch

@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// A new leader gives nothing that a living edge holds to anybody else, and
-// flags what an earlier leader may have delivered.
+// A new leader does not redeliver the messages that a live edge holds. It flags those that its predecessor may have
+// delivered.
 func TestTakeoverWaitsForEdges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -39,32 +39,31 @@ func TestTakeoverWaitsForEdges(t *testing.T) {
 		})
 		bt, b := r.attach("b")
 		request(t, bt, leader.Resumed{}, leader.Subscribe{Sub: 7, Queue: q1, Consumer: consumer(10)})
-		want(t, "nothing before a has spoken", b.take(), "7:subscribed <nil>")
+		want(t, "nothing before a has resumed", b.take(), "7:subscribed <nil>")
 
-		// a holds 1 and 3, has acknowledged 2 towards the old leader, and nobody knows whether that was committed.
+		// Edge a holds 1 and 3. It has acknowledged 2, but does not know whether the old leader committed that.
 		at, o = r.attach("a")
 		request(t, at,
 			leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: seqs(1, 3)},
 			leader.Resumed{},
 			leader.Settle{Sub: 1, Queue: q1, Number: 9, Answer: leader.Ack, Spans: seqs(2, 2)})
-		want(t, "what a does not hold goes to b", b.take(), "7:4*")
-		want(t, "a hears", o.take(), "settled 9")
+		want(t, "edge b gets the message that edge a does not hold", b.take(), "7:4*")
+		want(t, "edge a gets its confirmation", o.take(), "settled 9")
 		request(t, at, leader.Release{Sub: 1})
-		want(t, "what a held comes back", b.take(), "7:1*", "7:3*")
+		want(t, "the messages of edge a are requeued", b.take(), "7:1*", "7:3*")
 	})
 }
 
-// Numbers that an earlier leader had reserved are of messages that nobody has seen when they
-// come after it.
+// Messages that are published after a takeover are not flagged, even if the old leader had reserved their numbers.
 func TestWhatComesAfterATakeoverIsNew(t *testing.T) {
-	for _, served := range []bool{true, false} { // by the new leader, before they come
+	for _, served := range []bool{true, false} { // whether the new leader serves the queue before the publish
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, leader.Config{})
 			at, o := r.attach("a")
 			request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
 			r.publish("1", "2")
 			want(t, "before", o.take(), "1:subscribed <nil>", "1:1")
-			r.succeed(resumes)
+			r.changeLeader(resumes)
 			synctest.Wait()
 			at, o = r.attach("b")
 			if served {
@@ -79,7 +78,7 @@ func TestWhatComesAfterATakeoverIsNew(t *testing.T) {
 	}
 }
 
-// An edge that cannot be reached is waited for, but not for ever.
+// A takeover waits for an unreachable edge only during the grace period.
 func TestTakeoverGrace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -101,8 +100,7 @@ func TestTakeoverGrace(t *testing.T) {
 	})
 }
 
-// A stream that breaks under a living leader loses nothing: what was on its
-// way and never arrived is delivered again, without the flag.
+// Messages that were lost with a broken stream are delivered again, without the flag.
 func TestReattachToTheSameLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -129,12 +127,11 @@ func TestEdgeThatStaysAwayIsReleased(t *testing.T) {
 		request(t, bt, leader.Resumed{}, leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(3)})
 		want(t, "held by a", b.take(), "2:subscribed <nil>")
 		time.Sleep(6 * time.Second)
-		want(t, "a is given up", b.take(), "2:1*")
+		want(t, "after the grace period", b.take(), "2:1*")
 	})
 }
 
-// While an edge is away its consumers get nothing: what needs no acknowledgement
-// would be lost, and other consumers could have the rest.
+// A detached edge gets no messages. No-ack deliveries would be lost, and other consumers could take the rest.
 func TestNothingIsHandedToAnEdgeThatIsAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -147,12 +144,11 @@ func TestNothingIsHandedToAnEdgeThatIsAway(t *testing.T) {
 		synctest.Wait()
 		at, o = r.attach("a")
 		request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: c}, leader.Resumed{})
-		want(t, "what came meanwhile", o.take(), "1:1", "1:2")
+		want(t, "after resuming", o.take(), "1:1", "1:2")
 	})
 }
 
-// A return of which the edge does not know whether it was committed, when its stream breaks, is told
-// again. It counts once.
+// After its stream breaks, an edge repeats an unconfirmed requeue.
 func TestReturnsThatAreToldAgainCountOnce(t *testing.T) {
 	for name, known := range map[string]bool{"the leader knows that it is committed": true, "it does not": false} {
 		t.Run(name, func(t *testing.T) {
@@ -183,7 +179,7 @@ func TestReturnsThatAreToldAgainCountOnce(t *testing.T) {
 	}
 }
 
-// failed wants the first message to have failed so often.
+// failed checks the failure count of the first message.
 func (r *rig) failed(times uint32) {
 	r.t.Helper()
 	r.state(func(q *queue.Queue) {
@@ -193,8 +189,8 @@ func (r *rig) failed(times uint32) {
 	})
 }
 
-// A message that came back, and went out again over a stream that was broken by then, is not taken for one that its edge
-// has: that names it for the return alone. However often streams break, it is delivered, once.
+// A requeued message is redelivered over a stream that has already broken. The edge resumes only the earlier delivery,
+// to repeat the requeue, so the message must be sent again, once per reconnection.
 func TestWhatCameBackIsNotHeldByWhoReturnedIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -205,7 +201,7 @@ func TestWhatCameBackIsNotHeldByWhoReturnedIt(t *testing.T) {
 		want(t, "first", o.take(), "1:subscribed <nil>", "1:1")
 		request(t, at, settle(1, 1, leader.Fail, 1, 1))
 		for range 3 {
-			want(t, "what does not arrive", slices.Sorted(slices.Values(o.take())), "1:1*", "settled 1")
+			want(t, "the lost events", slices.Sorted(slices.Values(o.take())), "1:1*", "settled 1")
 			at, o = r.attach("a")
 			request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(1), Held: seqs(1, 1)}, settle(1, 1, leader.Fail, 1, 1), leader.Resumed{})
 		}
@@ -216,8 +212,7 @@ func TestWhatCameBackIsNotHeldByWhoReturnedIt(t *testing.T) {
 	})
 }
 
-// The same holds of messages that an edge held when this leader began, and of an edge that was away for so long that it was
-// given up.
+// A repeated requeue also counts once if an earlier leader delivered the message, and after the edge's grace period.
 func TestReturnsAreToldAgainToWhoDoesNotKnow(t *testing.T) {
 	for name, away := range map[string]time.Duration{"for a moment": 0, "for long": time.Minute} {
 		t.Run(name, func(t *testing.T) {
@@ -242,7 +237,7 @@ func TestReturnsAreToldAgainToWhoDoesNotKnow(t *testing.T) {
 				log.hold(false)
 				time.Sleep(away)
 				resume.Consumer = consumer(1)
-				r.attach("a") // breaks before it says anything
+				r.attach("a") // this stream breaks before its first request
 				at, o = r.attach("a")
 				request(t, at, resume, settle(1, 1, leader.Fail, 1, 1), leader.Resumed{})
 				if got := o.take(); !slices.Contains(got, "1:1*") {
@@ -254,8 +249,8 @@ func TestReturnsAreToldAgainToWhoDoesNotKnow(t *testing.T) {
 	}
 }
 
-// An edge has returned a message without hearing that it is done, and another one has got it since. At the next leader
-// both name it, and it stays with the one that has it, though that speaks last.
+// One edge has an unconfirmed requeue of a message that another edge now holds. Both list it at the next leader. The
+// current holder keeps it, although it resumes last.
 func TestAnEarlierDeliveryClaimsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -268,13 +263,13 @@ func TestAnEarlierDeliveryClaimsNothing(t *testing.T) {
 		request(t, at, settle(1, 1, leader.Fail, 1, 1))
 		want(t, "second", b.take(), "2:subscribed <nil>", "2:1*")
 
-		r.succeed(resumes, "a", "b")
+		r.changeLeader(resumes, "a", "b")
 		at, a = r.attach("a")
 		request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(1), Held: seqs(1, 1)}, settle(1, 1, leader.Fail, 1, 1), leader.Resumed{})
 		bt, _ = r.attach("b")
 		ack := settleAgain(2, 1, leader.Ack, 1, 1)
 		request(t, bt, leader.Resume{Sub: 2, Queue: q1, Consumer: consumer(0), Held: ack.Spans}, leader.Resumed{})
-		want(t, "who returned it", a.take(), "settled 1")
+		want(t, "the edge that requeued it", a.take(), "settled 1")
 		r.failed(1)
 		request(t, bt, ack)
 		if n := r.messages(); n != 0 {

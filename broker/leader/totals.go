@@ -9,15 +9,14 @@ import (
 // Totals are sums over the queues of an engine. They may be off by the settlements that are in flight.
 type Totals struct {
 	Ready, Unacked uint64
-	Bytes          uint64 // of both, as far as known
+	Bytes          uint64 // body bytes of the ready and unacknowledged messages, where known
 	DeadLetters    uint64 // dead-lettered messages that have not reached their targets
 	Scheduled      uint64 // messages that are not due yet
-	// Oldest is when the oldest message in any queue but streams was published, as Changed found last;
-	// zero when there is none.
+	// Oldest is the publish time of the oldest message outside of streams, as of the last call of Changed, or zero.
 	Oldest time.Time
 }
 
-// Totals costs the same however many queues there are, and does not wait for the engine.
+// Totals returns the sums in constant time. It does not wait for the engine.
 func (e *Engine) Totals() Totals {
 	var t queue.Totals
 	e.cfg.Log.Locked(func(s *queue.State) { t = s.Totals() })

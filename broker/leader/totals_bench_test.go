@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/transient"
 )
 
-// BenchmarkTotals is what a scrape asks of each group: it must not grow with the queues.
+// BenchmarkTotals measures the cost of a metrics scrape per group, which must not grow with the number of queues.
 func BenchmarkTotals(b *testing.B) {
 	for _, queues := range []int{100, 100_000} {
 		b.Run(fmt.Sprint(queues), func(b *testing.B) {

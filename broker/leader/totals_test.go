@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// Totals follow what is handed out, answered and deleted, and end at nothing.
+// Totals follow deliveries, settlements and deletion, and end at zero.
 func TestTotalsAreWhatTheQueuesCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -22,7 +22,7 @@ func TestTotalsAreWhatTheQueuesCount(t *testing.T) {
 		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(3)})
 		r.publish("1", "2", "3", "4", "5")
 		o.take()
-		expect("three are out", 2, 3)
+		expect("three are delivered", 2, 3)
 		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Ack, Spans: seqs(1, 1)})
 		expect("one is acknowledged", 2, 2)
 		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 2, Answer: leader.Requeue, Spans: seqs(2, 2)})

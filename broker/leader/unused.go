@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// abandoned tells of a queue that has lost its last consumer, as far as anybody knows.
+// abandoned calls Config.Unused if the queue is known to have lost its last consumer.
 func (q *queueRuntime) abandoned() {
 	if !q.e.serving || !q.hadConsumer || q.dispatch.Consumers() > 0 || q.draining() {
 		return
@@ -18,8 +18,7 @@ func (q *queueRuntime) abandoned() {
 	q.e.cfg.Unused(q.id)
 }
 
-// expiredAgain is how long after Config.Expired an unused queue that is still
-// there is told of again: its deletion may have failed.
+// expiredAgain is the interval at which Config.Expired is repeated, in case the deletion has failed.
 const expiredAgain = 5 * time.Second
 
 // checkUnused calls Config.Expired for a queue that has been unused for its whole expiry period.

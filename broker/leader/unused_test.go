@@ -11,11 +11,11 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-func (r *rig) tellsExpired(what string, n int) {
+func (r *rig) wantExpired(what string, n int) {
 	r.t.Helper()
 	synctest.Wait()
 	if len(r.expired.list()) != n {
-		r.t.Fatalf("%s: told %d times, want %d", what, len(r.expired.list()), n)
+		r.t.Fatalf("%s: reported %d times, want %d", what, len(r.expired.list()), n)
 	}
 }
 
@@ -40,27 +40,27 @@ func TestUnusedQueueExpires(t *testing.T) {
 			time.Sleep(9 * time.Second)
 			use()
 			o.take()
-			r.tellsExpired(name, 0)
+			r.wantExpired(name, 0)
 		}
 		request(t, at, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
 		time.Sleep(time.Minute)
-		r.tellsExpired("while there is a consumer", 0)
+		r.wantExpired("while there is a consumer", 0)
 		request(t, at, leader.Cancel{Sub: 1})
 		time.Sleep(5 * time.Second)
-		if _, err := r.engine.Observe(t.Context(), q1); err != nil { // is no use
+		if _, err := r.engine.Observe(t.Context(), q1); err != nil { // does not count as use
 			t.Fatal(err)
 		}
 		time.Sleep(4900 * time.Millisecond)
-		r.tellsExpired("just in time", 0)
+		r.wantExpired("just in time", 0)
 		time.Sleep(200 * time.Millisecond)
-		r.tellsExpired("unused", 1)
+		r.wantExpired("unused", 1)
 		time.Sleep(5 * time.Second)
-		r.tellsExpired("and still there", 2)
+		r.wantExpired("and still there", 2)
 		r.counts()
 		time.Sleep(9 * time.Second)
-		r.tellsExpired("used again", 2)
+		r.wantExpired("used again", 2)
 		time.Sleep(2 * time.Second)
-		r.tellsExpired("and unused again", 3)
+		r.wantExpired("and unused again", 3)
 	})
 }
 
@@ -71,9 +71,9 @@ func TestADeclareIsUseOfAQuorumQueue(t *testing.T) {
 		time.Sleep(9 * time.Second)
 		r.counts()
 		time.Sleep(1100 * time.Millisecond)
-		r.tellsExpired("declared again", 0)
+		r.wantExpired("declared again", 0)
 		time.Sleep(9 * time.Second)
-		r.tellsExpired("unused since", 1)
+		r.wantExpired("unused since", 1)
 	})
 }
 
@@ -82,7 +82,7 @@ func TestADeclareAfterTheReportPreventsTheExpiry(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.configure(queue.Settings{Expires: limit(10_000)})
 		time.Sleep(10100 * time.Millisecond)
-		r.tellsExpired("unused", 1)
+		r.wantExpired("unused", 1)
 		r.counts()
 		if err := r.engine.SealExpired(t.Context(), q1); !errors.Is(err, leader.ErrInUse) {
 			t.Errorf("SealExpired after a declare: %v, want ErrInUse", err)
@@ -107,7 +107,7 @@ func TestAnExpiredQueueRefusesDeclaresWhileItIsSealed(t *testing.T) {
 		}
 		time.Sleep(4 * time.Second)
 		refused("4 s after the seal")
-		r.succeed(resumes)
+		r.changeLeader(resumes)
 		refused("at the next leader")
 		if err := r.engine.Unseal(t.Context(), q1); err != nil {
 			t.Fatal(err)
@@ -129,21 +129,21 @@ func TestADeclareOfAnExpiringQueueNeedsTheLease(t *testing.T) {
 	})
 }
 
-// A new leader cannot know when a queue was used last: its time begins anew.
+// A new leader cannot know when a queue was last used, so it restarts the expiry period.
 func TestUnusedQueueExpiresAfterATakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.configure(queue.Settings{Expires: limit(10_000)})
 		time.Sleep(9 * time.Second)
-		r.succeed(resumes)
+		r.changeLeader(resumes)
 		time.Sleep(9 * time.Second)
-		r.tellsExpired("in time", 0)
+		r.wantExpired("in time", 0)
 		time.Sleep(2 * time.Second)
-		r.tellsExpired("unused", 1)
+		r.wantExpired("unused", 1)
 	})
 }
 
-// Who has heard of a consumer tells of its end, wherever the leader has gone meanwhile.
+// The end of the last consumer is reported even if it coincides with a leader change.
 func TestUnusedIsToldAfterATakeover(t *testing.T) {
 	ends := map[string]func(*rig){
 		"cancelled on the way": func(r *rig) {
@@ -165,11 +165,11 @@ func TestUnusedIsToldAfterATakeover(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t, leader.Config{})
 				r.publish("1")
-				r.succeed(resumes, "a", "b")
+				r.changeLeader(resumes, "a", "b")
 				end(r)
 				synctest.Wait()
 				if len(r.unused.list()) > 0 {
-					t.Fatalf("unused: %v, and b has not spoken", r.unused.list())
+					t.Fatalf("unused: %v, and b has not resumed", r.unused.list())
 				}
 				bt, _ := r.attach("b")
 				request(t, bt, leader.Resumed{})
@@ -183,12 +183,12 @@ func TestUnusedIsToldAfterATakeover(t *testing.T) {
 	}
 }
 
-// A get is no consumer, and another edge's consumer keeps the queue.
+// A basic.get does not count as a consumer, and a consumer on another edge keeps the queue in use.
 func TestUsedQueuesAreNotToldUnused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.publish("1")
-		r.succeed(resumes, "a", "b")
+		r.changeLeader(resumes, "a", "b")
 		at, _ := r.attach("a")
 		request(t, at, leader.Resume{Sub: 1, Queue: q1, Cancelled: true, Get: true, Held: seqs(1, 1)}, leader.Resumed{})
 		bt, _ := r.attach("b")
@@ -197,7 +197,7 @@ func TestUsedQueuesAreNotToldUnused(t *testing.T) {
 		if len(r.unused.list()) > 0 {
 			t.Fatalf("unused: %v after a get", r.unused.list())
 		}
-		r.succeed(resumes, "a", "b")
+		r.changeLeader(resumes, "a", "b")
 		at, _ = r.attach("a")
 		request(t, at, leader.Resume{Sub: 1, Queue: q1, Cancelled: true}, leader.Resumed{})
 		bt, _ = r.attach("b")
@@ -209,12 +209,12 @@ func TestUsedQueuesAreNotToldUnused(t *testing.T) {
 	})
 }
 
-// Before all edges have spoken nobody knows how many consumers there are.
+// The number of consumers is unknown until all edges have resumed.
 func TestCountsWaitForTheTakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.publish("1", "2")
-		r.succeed(resumes, "a")
+		r.changeLeader(resumes, "a")
 		got := make(chan leader.Counts, 1)
 		go func() { got <- r.counts() }()
 		synctest.Wait()

@@ -32,12 +32,12 @@ type view struct {
 	filter *filter.Filter
 
 	cursor  uint64
-	pending seqs.Set // by tracker.Key: messages that are not evaluated yet
-	count   uint64   // of pending
+	pending seqs.Set // the tracker.Key of each message that is not evaluated yet
+	count   uint64   // the size of pending
 	ranked  bool     // pending is ordered by priority, and every message passes through it
 	horizon uint64   // if ranked: how far to look before choosing a message
 
-	// left for the current pass
+	// The remaining allowance for the current pass.
 	budget scanBudget
 	work   int
 

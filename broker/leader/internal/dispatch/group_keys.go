@@ -28,8 +28,8 @@ type keyState struct {
 	yielding bool      // the owner gets no more of it, so that it becomes free for another consumer
 
 	heap  *keyHeap    // where it waits for delivery; nil if it cannot be delivered now
-	index int         // in heap
-	order tracker.Key // of its first parked message, or lower until that message's priority has been looked up
+	index int         // the position in heap
+	order tracker.Key // the position of its first parked message; lower until that message's priority has been looked up
 }
 
 // keyOwner is a subscription's share of the keys.
@@ -50,7 +50,7 @@ type keyTable struct {
 	spare   []*keyState          // for reuse
 
 	busy, busyKeyless  int // keys with held messages, and how many of them are messages without a key
-	parked             int // messages
+	parked             int // the number of parked messages
 	deliveries         uint64
 	keysPeak, heldPeak int
 }

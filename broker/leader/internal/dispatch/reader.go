@@ -155,7 +155,8 @@ func (q *Queue) countFiltered(evaluated, skipped int) {
 	counters.Skipped.Add(uint64(skipped))
 }
 
-// itemsAt looks up what c reads next. If there is nothing, c moves to the end, unless it waits for a later position.
+// itemsAt looks up the next messages for c. If there are none, c moves to the end, unless it waits for a later
+// position.
 func (q *Queue) itemsAt(c *Consumer, items []queue.Item) []queue.Item {
 	n := cap(items)
 	if c.Counted && c.filter == nil && !c.Browse { // it skips nothing

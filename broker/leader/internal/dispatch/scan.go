@@ -17,7 +17,7 @@ const (
 	scanBytes    = 8 << 20
 )
 
-// scanBudget is what is left of those limits.
+// scanBudget is the unused part of scanMessages and scanBytes.
 type scanBudget struct{ messages, bytes int }
 
 func (b *scanBudget) spent() bool { return b.messages <= 0 || b.bytes <= 0 }

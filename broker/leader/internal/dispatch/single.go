@@ -20,10 +20,9 @@ func (q *Queue) Demote(c *Consumer) {
 	}
 }
 
-// Elect gives a queue with a single active consumer the one that it delivers to
-// now. The one that it has stays; else it is the one with the highest priority,
-// of equals the oldest. In a quorum queue one with a higher priority takes over
-// as soon as the present one holds nothing any more, as in RabbitMQ since 4.0.
+// Elect chooses the single active consumer, if the queue uses one. The current one stays active. If there is none, the
+// oldest consumer with the highest priority wins. In a quorum queue, a consumer with a higher priority takes over once
+// the current one has no unacknowledged messages, as in RabbitMQ since 4.0.
 func (q *Queue) Elect() {
 	if !q.settings.SingleActive || !q.host.Serving() {
 		return
@@ -39,7 +38,7 @@ func (q *Queue) Elect() {
 	case !q.settings.Quorum || best == nil || best.Priority <= now.Priority:
 		best = now
 	case now.Unacked() > 0:
-		now.standby = true // it gets no more, and stays until it has answered
+		now.standby = true // it gets no more messages, but is replaced only when it has settled all of them
 		return
 	}
 	if best != nil {
@@ -47,8 +46,7 @@ func (q *Queue) Elect() {
 	}
 }
 
-// first is the consumer that comes first when there is no active one. One whose
-// edge is away cannot be told.
+// first returns the best candidate. It skips detached consumers, because they cannot be notified.
 func (q *Queue) first() (best *Consumer) {
 	for _, c := range q.consumers {
 		if c.Active && c.Attached() && (best == nil || c.Priority > best.Priority) {
@@ -72,9 +70,9 @@ func (q *Queue) activate(c *Consumer) {
 	c.Sink.SendActive(true)
 }
 
-// ResumeSingle gives a consumer that is resumed its place in a queue with a
-// single active one; old is what it was before, at this leader. An earlier leader's
-// choice stands, and between two that claim to be it the first that says so.
+// ResumeSingle decides whether a resumed consumer is the single active one. old is its previous subscription at this
+// leader, or nil. claims is set if its edge considers it active. An earlier leader's choice is kept, and if two
+// consumers claim to be active, the first wins.
 func (q *Queue) ResumeSingle(c, old *Consumer, claims bool) {
 	if !q.settings.SingleActive || !c.Active {
 		return

@@ -23,15 +23,15 @@ type backlog struct {
 // part holds the messages of a backlog that have reached the same set of targets.
 type part struct {
 	safe    []queue.ID // ascending, and never changed
-	key     string     // the same
+	key     string     // safe, encoded as a map key
 	numbers seqs.Set
 	first   uint64
-	index   int // in the heap
+	index   int // the position in the heap
 }
 
 func (l *backlog) empty() bool { return len(l.parts) == 0 }
 
-// first is the lowest number; there must be one.
+// first returns the lowest number. The backlog must not be empty.
 func (l *backlog) first() uint64 { return l.parts[0].first }
 
 // add inserts a message in number order.
@@ -79,7 +79,7 @@ func (l *backlog) take() (number uint64, safe []queue.ID) {
 	return number, p.safe
 }
 
-// bytes is what a part takes beside its numbers.
+// bytes returns the memory use of a part without its numbers.
 func (p *part) bytes() int { return partBytes + 2*len(p.key) }
 
 // parts is a heap ordered by each part's first message.

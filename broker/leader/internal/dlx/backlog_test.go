@@ -8,13 +8,13 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Whatever is put into a line, in order or not, comes out in order, with those who have it.
+// Messages that are added in any order come out sorted, each with the targets that already have it.
 func TestALineKeepsItsOrder(t *testing.T) {
 	holders := [][]queue.ID{nil, {1}, {2}, {1, 2, 3}}
 	for seed := range uint64(5) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		var l backlog
-		var in [200_000]uint8 // 0: it is not in, else whose it is
+		var in [200_000]uint8 // the index in holders plus 1, or 0 if the number is absent
 		least := 0
 		add := func(n int) {
 			if in[n] > 0 {
@@ -31,7 +31,7 @@ func TestALineKeepsItsOrder(t *testing.T) {
 				least++
 			}
 			if got, safe := l.take(); got != uint64(least) || !slices.Equal(safe, holders[in[least]-1]) {
-				t.Fatalf("seed %d: %d comes, which %v have; want %d, %v", seed, got, safe, least, holders[in[least]-1])
+				t.Fatalf("seed %d: got %d, %v; want %d, %v", seed, got, safe, least, holders[in[least]-1])
 			}
 			in[least] = 0
 		}
@@ -53,12 +53,12 @@ func TestALineKeepsItsOrder(t *testing.T) {
 			take()
 		}
 		if slices.Max(in[:]) > 0 || l.bytes != 0 || len(l.by) > 0 {
-			t.Fatalf("seed %d: of nothing %d bytes are left and %d parts", seed, l.bytes, len(l.by))
+			t.Fatalf("seed %d: the empty backlog has %d bytes and %d parts", seed, l.bytes, len(l.by))
 		}
 	}
 }
 
-// The longest line takes little memory, whoever else's letters are in between.
+// A long backlog takes little memory, even if its numbers are interleaved with those for other targets.
 func TestALineIsSmall(t *testing.T) {
 	const n = 1 << 18
 	for step, most := range map[uint64]float64{1: 0.01, 2: 0.26, 15: 2, 100: 3} {
@@ -67,7 +67,7 @@ func TestALineIsSmall(t *testing.T) {
 			l.add(i*step, []queue.ID{1, 2})
 		}
 		if each := float64(l.bytes) / n; each > most {
-			t.Errorf("of each %d letters one: %.2f bytes for it", step, each)
+			t.Errorf("step %d: %.2f bytes per message", step, each)
 		}
 	}
 }

@@ -87,7 +87,7 @@ type Forwarder struct {
 	blocked     blockedTargets              // the targets that have a retry queue, which other messages skip
 	moving      map[uint64]struct{}         // messages that an operator is moving or dropping
 	warned      time.Time                   // when a failure was last logged
-	former      *queue.Settings             // from before the dead-letter exchange was removed; nil if it never was
+	former      *queue.Settings             // the settings before the dead-letter exchange was removed, or nil
 }
 
 // attempt is one dead-lettered message with its retry state.

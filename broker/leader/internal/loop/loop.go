@@ -106,7 +106,7 @@ func (l *Loop) Touch(ids []queue.ID) {
 		return
 	}
 	for _, id := range ids {
-		// The same few queues are touched again and again: a short list stays short.
+		// The same few queues are usually touched repeatedly, so checking the latest entries keeps the list short.
 		if n := len(l.touched); n > 0 && slices.Contains(l.touched[max(0, n-8):], id) {
 			continue
 		}

@@ -18,7 +18,7 @@ type Timers struct {
 type Timer struct {
 	Do    func()
 	at    time.Time
-	index int // in the heap, from 1; 0: not set
+	index int // the heap index plus 1, or 0 if the timer is not set
 }
 
 func newTimers() Timers {
@@ -27,8 +27,8 @@ func newTimers() Timers {
 	return Timers{timer: t}
 }
 
-// At sets a, or moves it. Any time is valid: one in the past, including the zero time, means now.
-// The deadline is converted to the monotonic clock, so a step of the wall clock cannot reorder the heap.
+// At sets or resets a timer. Any time is valid: one in the past, including the zero time, means now. The deadline is
+// converted to the monotonic clock, so a step of the wall clock cannot reorder the heap.
 func (c *Timers) At(a *Timer, at time.Time) {
 	now := time.Now()
 	a.at = now.Add(max(at.Sub(now), 0))
@@ -39,14 +39,14 @@ func (c *Timers) At(a *Timer, at time.Time) {
 	heap.Fix(&c.set, a.index-1)
 }
 
-// By makes sure that a fires at the given time or earlier.
+// By makes sure that a timer fires at the given time or earlier.
 func (c *Timers) By(a *Timer, at time.Time) {
 	if a.index == 0 || at.Before(a.at) {
 		c.At(a, at)
 	}
 }
 
-// Cancel unsets a.
+// Cancel stops a timer if it is set.
 func (c *Timers) Cancel(a *Timer) {
 	if a.index > 0 {
 		heap.Remove(&c.set, a.index-1)

@@ -60,7 +60,7 @@ func TestTimerThatIsAlwaysDueDoesNotBlockTheEngine(t *testing.T) {
 		timers.At(&a, time.Now())
 		timers.Fire()
 		if calls != 1 {
-			t.Errorf("one ring ran the timer %d times, want 1", calls)
+			t.Errorf("one Fire ran the timer %d times, want 1", calls)
 		}
 	})
 }
@@ -84,7 +84,7 @@ func TestClockRingsInOrder(t *testing.T) {
 			timers[i].Do = func() { fired = append(fired, i) }
 			c.At(&timers[i], start.Add(time.Duration(10-i)*time.Second))
 		}
-		c.By(&timers[0], start.Add(20*time.Second)) // later than it is set for: stays
+		c.By(&timers[0], start.Add(20*time.Second)) // no effect, because it is set for an earlier time
 		c.By(&timers[1], start.Add(time.Second))
 		c.At(&timers[2], start.Add(30*time.Second))
 		c.Cancel(&timers[3])
@@ -96,7 +96,7 @@ func TestClockRingsInOrder(t *testing.T) {
 		}
 		c.Arm()
 		if want := []int{1, 5, 4, 0, 2}; !slices.Equal(fired, want) || time.Since(start) != 30*time.Second {
-			t.Errorf("rung %v after %v, want %v", fired, time.Since(start), want)
+			t.Errorf("fired %v after %v, want %v", fired, time.Since(start), want)
 		}
 	})
 }

@@ -30,7 +30,7 @@ type Releaser struct {
 	stats    *stats.Releases
 	restores restoreHolds
 
-	timers map[queue.ID]*dueTimer // of the queues that have scheduled messages
+	timers map[queue.ID]*dueTimer // one for each queue with scheduled messages
 	due    []queue.ID             // the queues whose timers have fired, in turn
 	busy   bool                   // a batch is in flight, or the pause after it is not over
 	pause  loop.Timer
@@ -137,7 +137,7 @@ type releaseBatch struct {
 
 	messages queue.Builder
 	commands []queue.Command
-	dues     [][]int64 // of the messages of each command
+	dues     [][]int64 // the due times of each command's messages
 	queues   int       // how many queues have had their turn
 	full     bool
 }

@@ -17,7 +17,7 @@ func (h *Heap[T]) Pop() T {
 	old[0] = old[last]
 	*h = old[:last]
 	h.down(0)
-	if cap(old) > 1024 && cap(old) > 4*last { // it was large once
+	if cap(old) > 1024 && cap(old) > 4*last { // release unused capacity
 		*h = append(make(Heap[T], 0, 2*last), (*h)...)
 	}
 	return top

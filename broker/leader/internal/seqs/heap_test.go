@@ -37,7 +37,6 @@ func TestHeapGivesTheLeastFirst(t *testing.T) {
 	}
 }
 
-// A heap that was large once gives its memory back.
 func TestHeapShrinks(t *testing.T) {
 	var h Heap[key]
 	for i := range 100_000 {
@@ -47,6 +46,6 @@ func TestHeapShrinks(t *testing.T) {
 		h.Pop()
 	}
 	if cap(h) > 1024 {
-		t.Errorf("room for %d when there are %d", cap(h), len(h))
+		t.Errorf("capacity %d for %d elements", cap(h), len(h))
 	}
 }

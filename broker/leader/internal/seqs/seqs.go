@@ -59,7 +59,7 @@ func Shrink[V any](m map[uint64]V, peak *int) map[uint64]V {
 		return m
 	}
 	*peak = len(m)
-	left := make(map[uint64]V, len(m)) // a clone would be as large
+	left := make(map[uint64]V, len(m)) // maps.Clone would keep the capacity
 	maps.Copy(left, m)
 	return left
 }

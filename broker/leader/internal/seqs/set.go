@@ -8,40 +8,41 @@ import (
 
 const (
 	blockBits = 16
-	// listMost is how many numbers of a block are a list; bits for all take as much room.
+	// maxListed is the size at which a block's list is as large as a bitmap.
 	maxListed = 4096
-	// blockBytes is about what a block takes, whatever is in it.
+	// blockBytes is the approximate fixed memory overhead of a block.
 	blockBytes = 64
 )
 
-// Set is a queue of numbers, the lowest first, in little memory when they are close to each
-// other: a bit or two bytes for each, and nothing for those of a block that is full.
+// Set is an ordered set of numbers that is compact when they are close together. A number costs between one bit and two
+// bytes, and nothing if its block is full. The zero value is empty.
 type Set struct {
 	blocks []block // ascending, and none is empty
-	bytes  int     // that they take
+	bytes  int     // the memory use of the blocks
 }
 
-// block has the numbers that differ in their lowest 16 bits alone.
+// block holds the numbers that differ only in their lowest 16 bits.
 type block struct {
-	high  uint64 // the other bits
+	high  uint64 // the shared upper bits
 	count int
 	skip  int                          // the words of bits before this one are zero
-	list  []uint16                     // ascending, while there are few; else
-	bits  *[1 << blockBits / 64]uint64 // nil when all are in
+	list  []uint16                     // ascending; used for up to maxListed numbers
+	bits  *[1 << blockBits / 64]uint64 // replaces list for more numbers; nil if the block is full
 }
 
+// Empty reports whether the set has no numbers.
 func (s *Set) Empty() bool { return len(s.blocks) == 0 }
 
-// First is the lowest number; there must be one.
+// First returns the lowest number. The set must not be empty.
 func (s *Set) First() uint64 {
 	b := &s.blocks[0]
 	return b.high<<blockBits | uint64(b.first())
 }
 
-// Add puts a number in its place. It returns false if the number was there already.
+// Add inserts a number. It returns false if the number was already present.
 func (s *Set) Add(number uint64) bool {
 	high, at := number>>blockBits, len(s.blocks)-1
-	if at < 0 || s.blocks[at].high != high { // it mostly belongs to the last
+	if at < 0 || s.blocks[at].high != high { // most numbers belong to the last block
 		var ok bool
 		if at, ok = s.find(high); !ok {
 			s.blocks = slices.Insert(s.blocks, at, block{high: high})
@@ -60,7 +61,7 @@ func (s *Set) find(high uint64) (at int, ok bool) {
 	return slices.BinarySearchFunc(s.blocks, high, func(b block, high uint64) int { return cmp.Compare(b.high, high) })
 }
 
-// Take removes the lowest number; there must be one.
+// Take removes the lowest number. The set must not be empty.
 func (s *Set) Take() { s.removeFrom(0, s.blocks[0].first()) }
 
 // Remove removes a number. It returns false if the number was not there.
@@ -82,7 +83,7 @@ func (s *Set) removeFrom(at int, low uint16) bool {
 	return removed
 }
 
-// bytes is what the numbers take.
+// bytes returns the size of the list or the bitmap.
 func (b *block) bytes() int {
 	if b.bits != nil {
 		return 8 * len(b.bits)

@@ -11,7 +11,7 @@ import (
 const (
 	// expireAtOnce limits the messages that are scanned while the state is locked.
 	expireAtOnce = 4096
-	// expireAhead bounds the messages whose end is not committed yet.
+	// expireAhead limits the expired messages whose removal is not committed yet.
 	expireAhead = 64 << 10
 	// ExpiryGrace is how long past its TTL a message waits for a consumer that would have received it in time, had the
 	// engine not been waiting for a lease or a commit.
@@ -26,7 +26,7 @@ const (
 // unacknowledged at its deadline is skipped, and checked again if it is requeued.
 type expiryState struct {
 	timed   bool   // some message may have a TTL of its own
-	fresh   uint64 // numbers < fresh had their chance: whoever waited did not get them
+	fresh   uint64 // lower numbers were already offered to waiting consumers, so they get no ExpiryGrace
 	scanned uint64 // numbers <= scanned have been checked for a per-message TTL
 	own     seqs.Heap[ttlEntry]
 	aged    uint64 // numbers <= aged have reached the queue's TTL, or were gone
@@ -53,7 +53,7 @@ func (l *expiryState) over(seq uint64, deadline, now int64, wanted bool) bool {
 
 // overdue reports whether a message has passed its deadline. A new message that a consumer wants gets ExpiryGrace.
 func (l *expiryState) overdue(seq uint64, deadline, now int64, wanted bool) bool {
-	if seq <= l.aged { // whatever its entry time says
+	if seq <= l.aged { // even if its entry time is in the future
 		deadline = min(deadline, now)
 	}
 	if wanted && seq >= l.fresh {
@@ -62,13 +62,13 @@ func (l *expiryState) overdue(seq uint64, deadline, now int64, wanted bool) bool
 	return deadline <= now
 }
 
-// ttl is the queue's own, in nanoseconds.
+// ttl returns the queue's message TTL, and whether it has one.
 func (q *Queue) ttl() (time.Duration, bool) {
 	l := q.settings.MessageTTL
 	return Milliseconds(l), l.Set
 }
 
-// Milliseconds is a limit of time; one of more than a century is one of a century.
+// Milliseconds converts a limit to a duration of at most a century.
 func Milliseconds(l queue.Limit) time.Duration {
 	const century = 100 * 366 * 24 * time.Hour
 	return time.Duration(min(max(l.N, 0), century.Milliseconds())) * time.Millisecond
@@ -85,7 +85,7 @@ func (q *Queue) Expire(restoring bool) {
 	held := restoring && q.expiry.timed && (q.settings.Delays != "" || q.settings.DeadLetters)
 	for more := !q.expiry.suspended && !held; more; {
 		if q.leaving > expireAhead {
-			return // it goes on when they are committed
+			return // their commit schedules the queue again
 		}
 		var due []queue.Item
 		due, more = q.due(now)
@@ -100,7 +100,7 @@ func (q *Queue) Expire(restoring bool) {
 
 // due takes the expired messages. When there are no more, it schedules the queue for the next deadline.
 func (q *Queue) due(now int64) (due []queue.Item, more bool) {
-	var next int64 // a deadline, 0: none
+	var next int64 // the next deadline, or 0
 	q.env.Store.With(q.id, func(sq *queue.Queue) {
 		more = q.scan(sq)
 		if more { // a message that is not scanned yet may have the earliest deadline
@@ -159,7 +159,7 @@ func (q *Queue) scan(sq *queue.Queue) (more bool) {
 	return true
 }
 
-// dueByOwn takes what has reached its own deadline. The caller holds the state's lock.
+// dueByOwn takes the messages whose per-message TTL has passed.
 func (q *Queue) dueByOwn(sq *queue.Queue, now int64, due []queue.Item) ([]queue.Item, bool) {
 	l := &q.expiry
 	for len(l.own) > 0 && l.over(l.own[0].seq, l.own[0].deadline, now, q.Stalled) {
@@ -169,14 +169,13 @@ func (q *Queue) dueByOwn(sq *queue.Queue, now int64, due []queue.Item) ([]queue.
 		seq := l.own.Pop().seq
 		if it, live := sq.Lookup(seq); live && !q.Taken(seq) {
 			due = append(due, it)
-			q.gone[seq] = false // not twice
+			q.gone[seq] = false // keeps it from being taken twice
 		}
 	}
 	return due, false
 }
 
-// dueByAge takes what has reached the queue's TTL, and says when the next will.
-// The caller holds the state's lock.
+// dueByAge takes the messages that have reached the queue's TTL, and returns the next deadline.
 func (q *Queue) dueByAge(sq *queue.Queue, now int64, due []queue.Item) (_ []queue.Item, next int64, more bool) {
 	ttl, limited := q.ttl()
 	if !limited {

@@ -12,9 +12,8 @@ import (
 // dropAtOnce bounds the messages that are dropped while the state is locked.
 const dropAtOnce = 4096
 
-// EnforceLimits keeps a queue that drops what it has no room for within its limits: of
-// the messages that are ready, those that would be delivered next go. While
-// somebody waits who may not have them yet, they are his.
+// EnforceLimits applies the length limits of a drop-head queue. It drops the ready messages that would be delivered
+// next. It drops nothing while the queue is stalled, because a waiting consumer is about to receive them.
 func (q *Queue) EnforceLimits() {
 	if !q.Limited() || q.settings.Overflow != queue.DropHead || q.Stalled {
 		return
@@ -22,7 +21,7 @@ func (q *Queue) EnforceLimits() {
 	q.admit()
 	atOnce := dropAtOnce
 	if q.settings.MaxLengthBytes.Set {
-		atOnce = 1 // what is left to drop depends on how long its body is
+		atOnce = 1 // the size of each body decides whether another must be dropped
 	}
 	for {
 		var drop []queue.Item
@@ -50,8 +49,8 @@ func (q *Queue) Limited() bool {
 	return q.settings.MaxLength.Set || q.settings.MaxLengthBytes.Set
 }
 
-// overflows tells whether a queue is over its limits with so many messages fewer. Returned ones that wait count, as in
-// RabbitMQ, though only what is ready can go. The caller holds the state's lock.
+// overflows reports whether the queue would exceed a limit after removing the given number of messages. As in RabbitMQ,
+// delayed retries count, although only ready messages can be dropped.
 func (q *Queue) overflows(sq *queue.Queue, fewer uint64) bool {
 	s := q.settings
 	ready := seqs.Minus(q.ready(sq), fewer)

@@ -96,7 +96,7 @@ func (m *Mark) addUnacked(seq uint64, unacked unackedMap) {
 	}
 	if len(m.above) >= 2*len(unacked)+64 { // most of them are settled
 		m.above = slices.DeleteFunc(m.above, func(seq uint64) bool { return seq <= m.seen || !unacked.has(seq) })
-		if cap(m.above) > aboveKept && cap(m.above) > 4*len(m.above) { // it was large once
+		if cap(m.above) > aboveKept && cap(m.above) > 4*len(m.above) { // release unused capacity
 			m.above = slices.Clone(m.above)
 		}
 	}

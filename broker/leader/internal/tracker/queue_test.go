@@ -9,26 +9,25 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// The highest number is the same as a walk over all that is out would find, and what
-// is remembered for it stays in proportion to that.
+// highestSeen agrees with a scan of all unacknowledged messages, and its memory use is proportional to their number.
 func TestHighestSeen(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	q := &Queue{env: new(Env), settings: new(queue.Settings), deliveries: deliveries{unacked: make(unackedMap)}}
 	by := new(Holder)
 	var next uint64
-	most := 0 // that was out at a time
+	most := 0 // the peak number of unacknowledged messages
 	for step := range 20_000 {
 		switch pick := r.IntN(10); {
 		case pick < 5:
 			next++
 			q.addUnacked(next, unackedMessage{holder: by})
-		case pick < 6: // one that came back
+		case pick < 6: // a redelivery
 			if seq := 1 + r.Uint64N(next+1); seq <= next && !q.IsUnacked(seq) {
 				q.addUnacked(seq, unackedMessage{holder: by})
 			}
 		default:
 			for seq := range q.unacked {
-				if r.IntN(8) == 0 { // the last ones come back unseen
+				if r.IntN(8) == 0 { // the latest deliveries are requeued as unseen
 					for ; next > 0 && r.IntN(5) > 0; next-- {
 						q.removeUnacked(by, next)
 					}
@@ -49,14 +48,14 @@ func TestHighestSeen(t *testing.T) {
 		}
 		most = max(most, len(q.unacked))
 		if len(q.Mark.above) > 2*most+64 {
-			t.Fatalf("step %d: %d remembered, at most %d were out", step, len(q.Mark.above), most)
+			t.Fatalf("step %d: %d remembered, at most %d were unacknowledged", step, len(q.Mark.above), most)
 		}
 	}
 	for seq := range q.unacked {
 		q.removeUnacked(by, seq)
 	}
 	if cap(q.Mark.above) > aboveKept || q.Mark.highestSeen(q.unacked) != q.Mark.seen {
-		t.Errorf("with nothing out %d are remembered, the highest is %d", cap(q.Mark.above), q.Mark.highestSeen(q.unacked))
+		t.Errorf("with no unacknowledged messages, %d are remembered, the highest is %d", cap(q.Mark.above), q.Mark.highestSeen(q.unacked))
 	}
 	before := q.Mark.highestSeen(q.unacked)
 	q.hasPriorities = true
@@ -68,7 +67,6 @@ func TestHighestSeen(t *testing.T) {
 	}
 }
 
-// What a busy time has left of a queue's maps does not stay for the queue's life.
 func TestMapsThatWereLargeGiveTheirRoomBack(t *testing.T) {
 	const n = 200_000
 	heap := func() uint64 {
@@ -90,17 +88,16 @@ func TestMapsThatWereLargeGiveTheirRoomBack(t *testing.T) {
 	}
 	for seq := range uint64(10) {
 		if !q.IsUnacked(n - seq) {
-			t.Errorf("%d is not out any more", n-seq)
+			t.Errorf("%d is no longer unacknowledged", n-seq)
 		}
 	}
-	q.Mark.above = nil // rise and sink see to it
+	q.Mark.above = nil // TestHighestSeen covers its size
 	if kept := int64(heap()) - int64(before); kept > 1<<20 {
 		t.Errorf("%d kB are kept for ten messages", kept>>10)
 	}
 	runtime.KeepAlive(q)
 }
 
-// However many messages consumers have, their first ones are found, and in order.
 func TestLowest(t *testing.T) {
 	for _, n := range []uint64{0, 1, unackedSortLimit - 1, unackedSortLimit, unackedSortLimit + 1, 5 * unackedSortLimit} {
 		out := make(map[uint64]unackedMessage)

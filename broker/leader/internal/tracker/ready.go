@@ -35,7 +35,7 @@ func (q *Queue) key(seq uint64, priority uint8) Key {
 	return Key(uint64(q.maxPriority-min(priority, q.maxPriority))<<seqBits | seq)
 }
 
-// Order is a message's position in the order of delivery.
+// Order returns a message's position in the order of delivery.
 func (q *Queue) Order(seq uint64, priority uint8) Key {
 	if q.hasPriorities {
 		return q.key(seq, priority)
@@ -122,7 +122,7 @@ func (q *Queue) peek(sq *queue.Queue) (queue.Item, bool) {
 		if it, ok := sq.Lookup(seq); ok && !q.Taken(seq) && !q.Postponed(&it) {
 			return it, true
 		}
-		q.heap.Pop() // settled meanwhile: purged, expired, or answered by an earlier holder
+		q.heap.Pop() // it was purged, has expired, or was settled by an earlier holder
 	}
 	for !q.hasPriorities {
 		it, ok := sq.After(q.cursor)
@@ -143,7 +143,7 @@ func (q *Queue) take(it queue.Item) {
 		q.cursor = it.Seq
 		return
 	}
-	for len(q.heap) > 0 && q.heap[0].Seq() == it.Seq { // twice when it was claimed from there, and returned
+	for len(q.heap) > 0 && q.heap[0].Seq() == it.Seq { // it is in the heap twice if it was claimed and then requeued
 		q.heap.Pop()
 	}
 }

@@ -8,15 +8,15 @@ import (
 // defaultSegment is RabbitMQ's stream-max-segment-size-bytes.
 const defaultSegment = 500_000_000
 
-// head is what a leader knows of the front of a stream.
+// head caches the oldest segment of a stream.
 type head struct {
 	queue.Head
 	known    bool
 	trimming bool // a Purge of the head is in flight
 }
 
-// EnforceRetention lets the head of a stream go when what is left is as long as the stream may
-// be, or when all of it is as old. What is behind it is never less than an entry.
+// EnforceRetention removes the oldest segment of a stream if the remainder still reaches the size limit, or if all its
+// messages exceed the maximum age. At least one log entry always remains.
 func (q *Queue) EnforceRetention() {
 	s := q.settings
 	if q.head.trimming || (!s.MaxLengthBytes.Set && !s.MaxAge.Set) {

@@ -8,13 +8,12 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// retries are the messages of a queue that were returned and wait before they are ready again.
-// The log does not say since when they do. So a new leader lets those that it finds returned
-// wait from its own beginning: they may be late then, and are never early.
+// retries are the requeued messages that wait before they are ready again. The log does not record when a delay began,
+// so a new leader counts it from its own start. A retry can therefore be late, but never early.
 type retries struct {
-	until map[uint64]int64 // by number: Unix nanoseconds
-	due   seqs.Heap[retry] // the same by time, and some that do not wait any more
-	last  int64            // the latest time there ever was
+	until map[uint64]int64 // maps sequence numbers to due times in Unix nanoseconds
+	due   seqs.Heap[retry] // ordered by due time; may contain stale entries
+	last  int64            // the latest due time that was ever added
 }
 
 type retry struct {
@@ -24,7 +23,7 @@ type retry struct {
 
 func (r retry) Before(o retry) bool { return r.at < o.at }
 
-// add lets a message wait.
+// add delays a message until the given time.
 func (r *retries) add(seq uint64, at time.Time) {
 	if r.until == nil {
 		r.until = make(map[uint64]int64)
@@ -34,13 +33,13 @@ func (r *retries) add(seq uint64, at time.Time) {
 	r.due.Push(retry{at.UnixNano(), seq})
 }
 
-// waits tells whether a message does.
+// waits reports whether a message is delayed.
 func (r *retries) waits(seq uint64) bool {
 	_, ok := r.until[seq]
 	return ok
 }
 
-// over takes those whose wait is over.
+// over removes and returns the messages whose delay has ended.
 func (r *retries) over(now time.Time) (list []queue.Range) {
 	for len(r.due) > 0 && r.due[0].at <= now.UnixNano() {
 		if next := r.due.Pop(); r.until[next.seq] == next.at {
@@ -51,7 +50,7 @@ func (r *retries) over(now time.Time) (list []queue.Range) {
 	return list
 }
 
-// postpones tells whether messages that are returned like this have to wait.
+// postpones reports whether the retry policy delays requeues of this kind.
 func (q *Queue) postpones(f control.Fate) bool {
 	switch q.settings.Retry {
 	case queue.RetryAll:
@@ -64,7 +63,7 @@ func (q *Queue) postpones(f control.Fate) bool {
 	return false
 }
 
-// postpone lets returned messages wait.
+// postpone delays requeued messages according to the retry policy.
 func (q *Queue) postpone(ranges []queue.Range) {
 	now := q.env.Now()
 	for _, it := range q.env.Store.Live(q.id, ranges) {
@@ -72,7 +71,8 @@ func (q *Queue) postpone(ranges []queue.Range) {
 	}
 }
 
-// Postponed lets a message wait that an earlier leader took back, unless it has done so. See also holdOverdue.
+// Postponed delays a message that an earlier leader requeued, unless its delay is over, and reports whether it did. See
+// also holdOverdue.
 func (q *Queue) Postponed(it *queue.Item) bool {
 	if q.expiry.suspended && q.holdOverdue(it) {
 		return true
@@ -84,8 +84,8 @@ func (q *Queue) Postponed(it *queue.Item) bool {
 		}
 		return waits
 	}
-	if it.Returned == 0 || q.settings.Retry == queue.RetryAtOnce ||
-		(q.settings.Retry == queue.RetryFailed && it.Failed == 0) || (q.settings.Retry == queue.RetryReturned && it.Failed == it.Returned) {
+	delayed := (it.Failed > 0 && q.postpones(control.Failed)) || (it.Failed != it.Returned && q.postpones(control.Requeued))
+	if it.Returned == 0 || !delayed {
 		return false
 	}
 	until := q.env.Since.Add(q.settings.RetryAfter(it.Failed))
@@ -96,7 +96,7 @@ func (q *Queue) Postponed(it *queue.Item) bool {
 	return true
 }
 
-// EndDelays makes messages ready whose wait is over.
+// EndDelays makes delayed messages ready when they are due.
 func (q *Queue) EndDelays() {
 	if list := q.retries.over(q.env.Now()); list != nil {
 		q.makeReady(list)

@@ -81,9 +81,9 @@ func (q *Queue) CountsReturns() bool {
 	return q.settings.Counting == queue.CountReturns || (q.settings.Counting == queue.CountByDefault && q.env.CountReturns)
 }
 
-// unseen makes a message ready again that never reached a client.
+// unseen requeues a message that never reached a client. That needs no log entry.
 func (q *Queue) unseen(seq uint64, h unackedMessage) {
-	if q.hasPriorities && seq > q.Mark.overtaken { // others of its priority may have gone out since
+	if q.hasPriorities && seq > q.Mark.overtaken { // later messages of its priority may have been delivered since
 		q.Mark.seenBefore = max(q.Mark.seenBefore, seq)
 	}
 	q.observer.Released(seq)
@@ -93,7 +93,7 @@ func (q *Queue) unseen(seq uint64, h unackedMessage) {
 
 // end adds the outcome of a taken message to the control batch.
 func (q *Queue) end(f control.Fate, seq uint64, bytes int) {
-	if seq > q.cursor || q.hasTTL() || f.Returns() || q.outOfOrder { // an edge whose stream breaks now still holds what it returned
+	if seq > q.cursor || q.hasTTL() || f.Returns() || q.outOfOrder { // an edge that resumes now would still list a requeued message
 		q.gone[seq] = f.Returns()
 	}
 	q.host.StatsChanged()
@@ -121,7 +121,7 @@ func (q *Queue) Committed(s *control.Settlement, applied uint64) {
 	if missing := uint64(s.Count) - applied; s.Fate.Returns() {
 		q.settled += missing // they reached the delivery limit
 	} else {
-		q.ended -= min(missing, q.ended) // they were settled before
+		q.ended -= min(missing, q.ended) // they were already removed
 	}
 	if len(q.gone) > 0 {
 		q.gonePeak = max(q.gonePeak, len(q.gone))
@@ -142,7 +142,7 @@ func (q *Queue) Committed(s *control.Settlement, applied uint64) {
 			q.makeReady(s.Ranges)
 		}
 		q.host.Schedule()
-	case q.hasTTL() || q.Limited() || q.Stalled: // something may have waited for it
+	case q.hasTTL() || q.Limited() || q.Stalled: // expiry, a limit or a consumer may be waiting for this commit
 		q.host.Schedule()
 	}
 }

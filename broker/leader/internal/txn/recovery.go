@@ -24,7 +24,7 @@ const (
 	txCheckInterval = 250 * time.Millisecond
 )
 
-// recovery ends the transactions of coordinators that have failed, and removes what they left in the log.
+// recovery ends the transactions of failed coordinators, and removes their records from the log.
 type recovery struct {
 	ctx     context.Context // ends with the engine
 	timer   loop.Timer
