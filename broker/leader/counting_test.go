@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-func TestAQueuesCountingRuleOverridesTheNodes(t *testing.T) {
+func TestQueueCountingRuleOverridesNodeDefault(t *testing.T) {
 	for _, c := range []struct {
 		node  bool
 		queue queue.Counting

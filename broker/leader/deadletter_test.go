@@ -68,7 +68,7 @@ func TestDeliveriesCountFailures(t *testing.T) {
 }
 
 // RabbitMQ counted this way before 4.3.
-func TestReturnsMayCountAsFailures(t *testing.T) {
+func TestRequeuesMayCountAsFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{CountReturns: true})
 		s := withDLX
@@ -86,7 +86,7 @@ func TestReturnsMayCountAsFailures(t *testing.T) {
 }
 
 // All engines of a node share a limit. Above it, each queue has only one message in flight.
-func TestDeadLettersUnderWayAreBounded(t *testing.T) {
+func TestDeadLettersInFlightAreBoundedPerNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		shared := new(leader.Underway)
 		s := withDLX
@@ -290,7 +290,7 @@ func TestDeadLettersOvertakeThoseForASilentTarget(t *testing.T) {
 
 // A large backlog for several full targets does not block other messages. It is later sent in order and without
 // duplicates.
-func TestAnyNumberOfDeadLettersIsOvertaken(t *testing.T) {
+func TestLargeDeadLetterBacklogBlocksNoOtherTarget(t *testing.T) {
 	kinds := []leader.Full{{Target: 9}, {Target: 10}, {Target: 9, Safe: []queue.ID{8}}, {Target: 9, Safe: []queue.ID{7, 8}}}
 	for name, term := range map[string]uint64{"replicated": 1, "in memory": 0} {
 		t.Run(name, func(t *testing.T) {
@@ -345,7 +345,7 @@ func TestAnyNumberOfDeadLettersIsOvertaken(t *testing.T) {
 }
 
 // A message that skipped a full target is not overtaken when that target accepts messages again.
-func TestDeadLettersAreNotOvertakenWhenThereIsRoomAgain(t *testing.T) {
+func TestDeadLettersStayOrderedWhenATargetRecovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		s := withDLX
@@ -393,7 +393,7 @@ func TestDeadLettersAreNotOvertakenWhenThereIsRoomAgain(t *testing.T) {
 }
 
 // When the retry queues reach their memory limit, other messages wait too, and are not lost.
-func TestWhatIsKnownOfDeadLettersHasABound(t *testing.T) {
+func TestDeadLetterRetryMemoryIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		s := withDLX
@@ -474,7 +474,7 @@ func TestDeadLettersWaitForOneOfSeveralTargets(t *testing.T) {
 }
 
 // A full target may still accept messages with a higher hop count, so they do not wait behind its backlog.
-func TestDeadLettersThatCameOftenOvertakeOthers(t *testing.T) {
+func TestDeadLettersWithMoreHopsOvertakeOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		s := withDLX
@@ -499,7 +499,7 @@ func TestDeadLettersThatCameOftenOvertakeOthers(t *testing.T) {
 }
 
 // A new leader resends the messages whose arrival was not committed.
-func TestDeadLettersGoOnAfterATakeover(t *testing.T) {
+func TestDeadLetteringResumesAfterATakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		s := withDLX

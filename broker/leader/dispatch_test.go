@@ -46,7 +46,7 @@ func TestRoundRobinAndPriority(t *testing.T) {
 }
 
 // The round robin continues across passes when messages arrive one at a time.
-func TestRoundRobinOverPauses(t *testing.T) {
+func TestRoundRobinContinuesAcrossPasses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		at, o := r.attach("a")
@@ -62,7 +62,7 @@ func TestRoundRobinOverPauses(t *testing.T) {
 	})
 }
 
-func TestRequeueGoesBackToItsPlaceWithTheFlag(t *testing.T) {
+func TestRequeuedMessageKeepsItsPositionAndIsFlagged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		at, o := r.attach("a")
@@ -79,7 +79,7 @@ func TestRequeueGoesBackToItsPlaceWithTheFlag(t *testing.T) {
 
 // A message that was lost in transit is delivered after later ones. Without the flag, it would appear to be out of
 // order.
-func TestUnseenBehindLaterOnesHasTheFlag(t *testing.T) {
+func TestOvertakenUnseenMessageIsFlagged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		at, o := r.attach("a")
@@ -175,7 +175,7 @@ func TestMarkIsReservedAheadOfDeliveries(t *testing.T) {
 }
 
 // Messages that were settled for a no-ack consumer reach it before cancel-ok, as in RabbitMQ.
-func TestCancelComesBehindWhatNeedsNoAck(t *testing.T) {
+func TestCancelFollowsPendingNoAckDeliveries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})
@@ -197,7 +197,7 @@ func TestCancelComesBehindWhatNeedsNoAck(t *testing.T) {
 }
 
 // An edge repeats a requeue because the confirmation was lost with its stream. The message is delivered once.
-func TestRequeueToldTwiceComesBackOnce(t *testing.T) {
+func TestRepeatedRequeueRedeliversOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})
@@ -219,7 +219,7 @@ func TestRequeueToldTwiceComesBackOnce(t *testing.T) {
 }
 
 // A leader does not send messages if its lease expires while it reads them, as with a slow disk or a paused process.
-func TestLeaseIsAskedForRightBeforeSending(t *testing.T) {
+func TestLeaseIsCheckedRightBeforeSending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})

@@ -82,7 +82,7 @@ func TestDrainWaitsForByteCreditRequeuesAndTheLease(t *testing.T) {
 	})
 }
 
-func TestDrainOfAConsumerThatGetsNothingNow(t *testing.T) {
+func TestDrainOfAStandbyOrPausedConsumer(t *testing.T) {
 	for _, settings := range []queue.Settings{{SingleActive: true}, {Paused: true}} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, leader.Config{})

@@ -72,7 +72,7 @@ func TestTakeoverKeepsExclusiveConsumers(t *testing.T) {
 }
 
 // An exclusive consumer is canceled if its edge returns after another consumer has subscribed.
-func TestExclusiveConsumerThatComesTooLate(t *testing.T) {
+func TestLateExclusiveConsumerIsCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		x := consumer(5)

@@ -14,7 +14,7 @@ import (
 var withDLX = queue.Settings{DeadLetters: true, DeadLetterExchange: "dlx"}
 
 // A message expires on time at any position in the queue, even without consumers.
-func TestMessagesExpireAnywhere(t *testing.T) {
+func TestMessagesExpireAtAnyPosition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.configure(withDLX)
@@ -113,7 +113,7 @@ func TestTTLZero(t *testing.T) {
 }
 
 // A message does not expire while its consumer briefly waits for a mark or the lease.
-func TestWhoWaitsForTheLeaseIsInTime(t *testing.T) {
+func TestExpiryWaitsBrieflyForTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})
@@ -140,7 +140,7 @@ func TestWhoWaitsForTheLeaseIsInTime(t *testing.T) {
 }
 
 // An unacknowledged message does not expire until it is requeued.
-func TestHeldMessagesExpireWhenTheyComeBack(t *testing.T) {
+func TestUnackedMessagesExpireWhenRequeued(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		s := withDLX
@@ -164,7 +164,7 @@ func TestHeldMessagesExpireWhenTheyComeBack(t *testing.T) {
 }
 
 // A new leader expires overdue messages before it delivers any.
-func TestExpiryGoesOnAfterATakeover(t *testing.T) {
+func TestExpiryContinuesAfterATakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.configure(withDLX)

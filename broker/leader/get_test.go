@@ -9,7 +9,7 @@ import (
 )
 
 // An abandoned basic.get takes no message, because no client would settle it.
-func TestGetThatNobodyWaitsForTakesNothing(t *testing.T) {
+func TestAbandonedGetTakesNoMessage(t *testing.T) {
 	leave := map[string]func(*rig, *leader.Attachment) (*leader.Attachment, *recorder){
 		"released": func(r *rig, at *leader.Attachment) (*leader.Attachment, *recorder) {
 			request(r.t, at, leader.Release{Sub: 1})
@@ -54,7 +54,7 @@ func TestGetThatNobodyWaitsForTakesNothing(t *testing.T) {
 	}
 }
 
-func TestGetHearsThatItsQueueIsGone(t *testing.T) {
+func TestWaitingGetIsCanceledWhenItsQueueIsDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})

@@ -34,7 +34,7 @@ func TestMaxLengthDropsTheHead(t *testing.T) {
 }
 
 // Unacknowledged messages do not count, and a waiting consumer is served before the limit applies.
-func TestMaxLengthCountsWhatIsReady(t *testing.T) {
+func TestMaxLengthCountsOnlyReadyMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		s := withDLX
@@ -109,7 +109,7 @@ func TestMaxLengthChanges(t *testing.T) {
 }
 
 // With reject-publish, only ready messages count, so a delivery frees capacity at once.
-func TestRejectPublishKnowsWhatIsHeld(t *testing.T) {
+func TestRejectPublishExcludesUnackedMessages(t *testing.T) {
 	for name, s := range map[string]queue.Settings{"messages": {MaxLength: limit(2)}, "bytes": {MaxLengthBytes: limit(2)}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -152,7 +152,7 @@ func TestRejectPublishKnowsWhatIsHeld(t *testing.T) {
 	}
 }
 
-func TestHeldIsToldFirst(t *testing.T) {
+func TestUnackedTotalsAreCommittedBeforeDelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})
@@ -170,7 +170,7 @@ func TestHeldIsToldFirst(t *testing.T) {
 }
 
 // The commit arrives after a pause of the process, during which another leader may have delivered the message.
-func TestWhatWaitedForACommitNeedsTheLease(t *testing.T) {
+func TestDeferredDeliveryNeedsTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})
@@ -192,7 +192,7 @@ func TestWhatWaitedForACommitNeedsTheLease(t *testing.T) {
 }
 
 // A delivery that waits for the commit of the unacknowledged totals is not overtaken when a policy removes the limit.
-func TestDeliveriesKeepTheirOrderWhenTheLimitGoes(t *testing.T) {
+func TestDeliveriesStayOrderedWhenTheLimitIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})

@@ -65,7 +65,7 @@ func TestBrowsingChangesNothing(t *testing.T) {
 	})
 }
 
-func TestFiguresTellTheAgeOfTheOldest(t *testing.T) {
+func TestStatisticsReportTheOldestMessages(t *testing.T) {
 	for name, s := range map[string]queue.Settings{"plain": {}, "with priorities": {MaxPriority: 5}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -107,7 +107,7 @@ func TestFiguresTellTheAgeOfTheOldest(t *testing.T) {
 	}
 }
 
-func TestTheOldestOfManyThatAreOut(t *testing.T) {
+func TestOldestOfManyUnackedMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		at, o := r.attach("a")
@@ -127,7 +127,7 @@ func TestTheOldestOfManyThatAreOut(t *testing.T) {
 	})
 }
 
-func TestABrowseLooksAtSoManyMessages(t *testing.T) {
+func TestBrowseScanIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		for range 25 {

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-func TestPurgeKeepsWhatIsOut(t *testing.T) {
+func TestPurgeKeepsUnackedMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		at, o := r.attach("a")
@@ -26,7 +26,7 @@ func TestPurgeKeepsWhatIsOut(t *testing.T) {
 	})
 }
 
-func TestSealRefusesAsAsked(t *testing.T) {
+func TestSealHonorsIfUnusedAndIfEmpty(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		at, o := r.attach("a")
@@ -54,7 +54,7 @@ func TestSealRefusesAsAsked(t *testing.T) {
 }
 
 // A delete whose client gives up before the engine handles it leaves the queue usable.
-func TestSealThatNobodyWaitsForLeavesTheQueueOpen(t *testing.T) {
+func TestAbandonedSealLeavesTheQueueOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		ctx, cancel := context.WithCancel(t.Context())
@@ -75,7 +75,7 @@ func TestSealThatNobodyWaitsForLeavesTheQueueOpen(t *testing.T) {
 }
 
 // A consumer that subscribed during the deletion would wait forever.
-func TestNobodyConsumesFromAQueueThatIsBeingDeleted(t *testing.T) {
+func TestSealedQueueRefusesConsumers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		at, o := r.attach("a")
@@ -97,7 +97,7 @@ func TestNobodyConsumesFromAQueueThatIsBeingDeleted(t *testing.T) {
 }
 
 // A client that has closed a channel sees its requeued messages as ready.
-func TestWhatGoesBackCounts(t *testing.T) {
+func TestCountsIncludeRequeuesInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		at, o := r.attach("a")
@@ -113,7 +113,7 @@ func TestWhatGoesBackCounts(t *testing.T) {
 }
 
 // Messages whose delivery only waits for a mark are neither counted as ready nor purged.
-func TestWhatAConsumerIsAboutToGetIsNotReady(t *testing.T) {
+func TestMessagesAboutToBeDeliveredAreNotReady(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		ask  func(context.Context, *leader.Engine) (uint64, error)

@@ -28,7 +28,7 @@ func TestPrioritiesAreStrictAndInOrder(t *testing.T) {
 }
 
 // RabbitMQ's quorum queues behave the same way.
-func TestMessagesWithoutAPriorityMayHaveOne(t *testing.T) {
+func TestMessagesWithoutAPriorityGetTheDefault(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.configure(queue.Settings{Quorum: true, MaxPriority: 31, DefaultPriority: 4})

@@ -40,7 +40,7 @@ func (l *marks) take() (list []queue.Mark) {
 }
 
 // A resigning leader lowers the mark and stops delivering. If it remains the leader, it first reserves again.
-func TestAResigningLeaderSaysHowFarItCame(t *testing.T) {
+func TestResignLowersTheMark(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &marks{}
 		r := newRig(t, leader.Config{Log: log, Term: 7})
@@ -75,7 +75,7 @@ func TestAResigningLeaderSaysHowFarItCame(t *testing.T) {
 }
 
 // A resigning leader also lowers the mark of a crashed predecessor, even in a queue that it never served.
-func TestAResigningLeaderTakesBackWhatAnEarlierOneReserved(t *testing.T) {
+func TestResignLowersAnEarlierLeadersMark(t *testing.T) {
 	for _, served := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, leader.Config{})
@@ -127,7 +127,7 @@ func TestResigningEndsWithItsContext(t *testing.T) {
 
 // The lower mark may be committed after Resign has timed out. Deliveries must not use the old reservation meanwhile,
 // because the next leader would not flag them.
-func TestAResignedLeaderThatStaysWaitsForItsWord(t *testing.T) {
+func TestStayWaitsForTheLowerMarkToCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log, Term: 7})

@@ -9,7 +9,7 @@ import (
 )
 
 // Declares wait for the deletion of an abandoned auto-delete queue, so it must be reported as unused.
-func TestAConsumerThatEndedWhileItsEdgeMissedTheTakeoverAbandonsTheQueue(t *testing.T) {
+func TestLateResumeOfACanceledConsumerReportsTheQueueUnused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.configure(queue.Settings{})

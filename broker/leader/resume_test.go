@@ -32,7 +32,7 @@ func (r *rig) resumeSlowly(requests ...leader.Request) *recorder {
 	return o
 }
 
-func TestWhatWasReturnedWithoutAStreamComesFirst(t *testing.T) {
+func TestMessageRequeuedWhileDetachedIsDeliveredFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := delivering(t, queue.Settings{}, 1, "1", "2")
 		o := r.resumeSlowly(leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(2), Held: seqs(1, 1)}, settle(1, 1, leader.Requeue, 1, 1))
@@ -40,7 +40,7 @@ func TestWhatWasReturnedWithoutAStreamComesFirst(t *testing.T) {
 	})
 }
 
-func TestTheNextActiveConsumerWaitsForWhatAResumingEdgeReturns(t *testing.T) {
+func TestNextActiveConsumerWaitsForResumedRequeues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := delivering(t, queue.Settings{SingleActive: true}, 1, "1", "2")
 		bt, b := r.attach("b")
@@ -51,7 +51,7 @@ func TestTheNextActiveConsumerWaitsForWhatAResumingEdgeReturns(t *testing.T) {
 	})
 }
 
-func TestALimitDropsNothingThatWasLostWithAStream(t *testing.T) {
+func TestLimitKeepsMessagesLostInTransit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := delivering(t, queue.Settings{MaxLength: limit(1)}, 10, "1", "2", "3")
 		o := r.resumeSlowly(leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(10)})
@@ -60,7 +60,7 @@ func TestALimitDropsNothingThatWasLostWithAStream(t *testing.T) {
 }
 
 // An edge that missed the takeover can still settle a message that is ready again but was not redelivered.
-func TestAnswersOfALateEdgeCount(t *testing.T) {
+func TestSettlementsOfALateEdgeApply(t *testing.T) {
 	for answer, events := range map[leader.Answer][]string{leader.Fail: {"1:1*", "settled 1"}, leader.Ack: {"settled 1"}} {
 		synctest.Test(t, func(t *testing.T) {
 			r := delivering(t, queue.Settings{MaxPriority: 5, MaxLength: limit(100)}, 1, "1")
@@ -91,7 +91,7 @@ func TestADeliveryThatIsAheadOfTheLogIsHeld(t *testing.T) {
 	})
 }
 
-func TestAnAcknowledgementThatIsToldAgainTakesItsBytesOffOnce(t *testing.T) {
+func TestRepeatedAckSubtractsItsBytesOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})

@@ -15,7 +15,7 @@ func retrying(which queue.Retry) queue.Settings {
 }
 
 // The delay grows with each failure, up to the maximum, and does not block other messages.
-func TestFailedMessagesWait(t *testing.T) {
+func TestFailedMessagesAreDelayed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.configure(retrying(queue.RetryAll))
@@ -40,7 +40,7 @@ func TestFailedMessagesWait(t *testing.T) {
 	})
 }
 
-func TestWhichMessagesWait(t *testing.T) {
+func TestRetryPolicySelectsTheDelayedOutcomes(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		which  queue.Retry
@@ -72,7 +72,7 @@ func TestWhichMessagesWait(t *testing.T) {
 }
 
 // A new leader does not know when a delay began, and must not end it early.
-func TestWaitsBeginAnewWithALeader(t *testing.T) {
+func TestNewLeaderRestartsRetryDelays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.configure(retrying(queue.RetryAll))
@@ -95,7 +95,7 @@ func TestWaitsBeginAnewWithALeader(t *testing.T) {
 }
 
 // A delayed message can be purged, can expire, and can be dropped by an operator.
-func TestWaitingMessagesAreInTheQueue(t *testing.T) {
+func TestDelayedRetriesCanBeRemoved(t *testing.T) {
 	for name, end := range map[string]func(*testing.T, *rig){
 		"purged": func(t *testing.T, r *rig) {
 			if n, err := r.engine.Purge(t.Context(), q1); n != 1 || err != nil {
@@ -134,7 +134,7 @@ func TestWaitingMessagesAreInTheQueue(t *testing.T) {
 }
 
 // Delayed messages count toward a limit, but only ready messages are dropped.
-func TestWaitingMessagesCountAgainstLimits(t *testing.T) {
+func TestDelayedRetriesCountTowardLimits(t *testing.T) {
 	for name, set := range map[string]func(*queue.Settings){
 		"length": func(s *queue.Settings) { s.MaxLength = limit(2) }, "bytes": func(s *queue.Settings) { s.MaxLengthBytes = limit(2) },
 	} {

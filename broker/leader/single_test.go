@@ -57,7 +57,7 @@ func TestSingleActiveConsumer(t *testing.T) {
 }
 
 // RabbitMQ's quorum queues refuse it too.
-func TestGetOfASingleActiveQuorumQueue(t *testing.T) {
+func TestSingleActiveQuorumQueueRefusesGet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.configure(queue.Settings{SingleActive: true, Quorum: true})

@@ -13,7 +13,7 @@ import (
 )
 
 // Statistics report a queue's contents and events. Changed lists only the changed queues, and sums the lengths of all.
-func TestFiguresOfQueues(t *testing.T) {
+func TestQueueStatisticsFollowChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		changed := func() string {
@@ -71,7 +71,7 @@ func TestFiguresOfQueues(t *testing.T) {
 	})
 }
 
-func TestHowOftenMessagesCameBack(t *testing.T) {
+func TestRequeueHistogram(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.publish("a", "b", "c")
@@ -91,7 +91,7 @@ func TestHowOftenMessagesCameBack(t *testing.T) {
 }
 
 // The details of a queue count its ready messages by priority, and give the times of its delayed retries.
-func TestWhatIsReadyByPriority(t *testing.T) {
+func TestDetailsCountReadyMessagesByPriority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		settings := retrying(queue.RetryFailed)
@@ -182,7 +182,7 @@ func TestTheOldestMessageOfAllQueues(t *testing.T) {
 	})
 }
 
-func TestFiguresOfAQueueThatIsCut(t *testing.T) {
+func TestStatisticsNeverExceedTheLengthLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.configure(queue.Settings{MaxLength: limit(3)})

@@ -62,7 +62,7 @@ func TestAStreamIsReadAndKept(t *testing.T) {
 	})
 }
 
-func TestWhereAReaderBegins(t *testing.T) {
+func TestReaderStartPositions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begin := time.Now()
 		for _, c := range []struct {
@@ -106,7 +106,7 @@ func TestWhereAReaderBegins(t *testing.T) {
 }
 
 // A reader keeps its position across a leader change, even if it has not received anything yet.
-func TestAReaderGoesOnAtANewLeader(t *testing.T) {
+func TestReaderResumesAtANewLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStream(t, queue.Settings{})
 		r.publish("1", "2", "3")
@@ -128,7 +128,7 @@ func TestAReaderGoesOnAtANewLeader(t *testing.T) {
 }
 
 // A publish may create the queue before its settings arrive. The reader's start position identifies it as a stream.
-func TestAStreamThatAPublishHasMade(t *testing.T) {
+func TestStreamIsReadableBeforeItIsConfigured(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStream(t, queue.Settings{})
 		if err := r.engine.Forget(t.Context(), q1); err != nil {
@@ -149,7 +149,7 @@ func TestAStreamThatAPublishHasMade(t *testing.T) {
 	})
 }
 
-func TestNobodyTakesOutOfAStream(t *testing.T) {
+func TestStreamRefusesGetAndPurge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStream(t, queue.Settings{})
 		r.publish("1")
@@ -229,7 +229,7 @@ func TestRetention(t *testing.T) {
 }
 
 // Readers that start far back all make progress, in events of bounded size.
-func TestReadersShare(t *testing.T) {
+func TestReadersShareEachPass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStream(t, queue.Settings{})
 		body := strings.Repeat("x", 10_000)

@@ -55,7 +55,7 @@ func TestTakeoverWaitsForEdges(t *testing.T) {
 }
 
 // Messages that are published after a takeover are not flagged, even if the old leader had reserved their numbers.
-func TestWhatComesAfterATakeoverIsNew(t *testing.T) {
+func TestMessagesPublishedAfterATakeoverAreNotFlagged(t *testing.T) {
 	for _, served := range []bool{true, false} { // whether the new leader serves the queue before the publish
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, leader.Config{})
@@ -132,7 +132,7 @@ func TestEdgeThatStaysAwayIsReleased(t *testing.T) {
 }
 
 // A detached edge gets no messages. No-ack deliveries would be lost, and other consumers could take the rest.
-func TestNothingIsHandedToAnEdgeThatIsAway(t *testing.T) {
+func TestDetachedEdgeGetsNoDeliveries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		at, o := r.attach("a")
@@ -149,7 +149,7 @@ func TestNothingIsHandedToAnEdgeThatIsAway(t *testing.T) {
 }
 
 // After its stream breaks, an edge repeats an unconfirmed requeue.
-func TestReturnsThatAreToldAgainCountOnce(t *testing.T) {
+func TestRepeatedRequeueCountsOnce(t *testing.T) {
 	for name, known := range map[string]bool{"the leader knows that it is committed": true, "it does not": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -191,7 +191,7 @@ func (r *rig) failed(times uint32) {
 
 // A requeued message is redelivered over a stream that has already broken. The edge resumes only the earlier delivery,
 // to repeat the requeue, so the message must be sent again, once per reconnection.
-func TestWhatCameBackIsNotHeldByWhoReturnedIt(t *testing.T) {
+func TestResumeDoesNotClaimALostRedelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.configure(queue.Settings{Quorum: true})
@@ -213,7 +213,7 @@ func TestWhatCameBackIsNotHeldByWhoReturnedIt(t *testing.T) {
 }
 
 // A repeated requeue also counts once if an earlier leader delivered the message, and after the edge's grace period.
-func TestReturnsAreToldAgainToWhoDoesNotKnow(t *testing.T) {
+func TestRepeatedRequeueCountsOnceAtANewLeader(t *testing.T) {
 	for name, away := range map[string]time.Duration{"for a moment": 0, "for long": time.Minute} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 )
 
 // Totals follow deliveries, settlements and deletion, and end at zero.
-func TestTotalsAreWhatTheQueuesCount(t *testing.T) {
+func TestTotalsMatchTheQueueCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		expect := func(when string, ready, unacked uint64) {

@@ -64,7 +64,7 @@ func TestUnusedQueueExpires(t *testing.T) {
 	})
 }
 
-func TestADeclareIsUseOfAQuorumQueue(t *testing.T) {
+func TestDeclareRestartsAQuorumQueuesExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.configure(queue.Settings{Quorum: true, Expires: limit(10_000)})
@@ -144,7 +144,7 @@ func TestUnusedQueueExpiresAfterATakeover(t *testing.T) {
 }
 
 // The end of the last consumer is reported even if it coincides with a leader change.
-func TestUnusedIsToldAfterATakeover(t *testing.T) {
+func TestUnusedQueueIsReportedAfterATakeover(t *testing.T) {
 	ends := map[string]func(*rig){
 		"cancelled on the way": func(r *rig) {
 			at, _ := r.attach("a")
@@ -184,7 +184,7 @@ func TestUnusedIsToldAfterATakeover(t *testing.T) {
 }
 
 // A basic.get does not count as a consumer, and a consumer on another edge keeps the queue in use.
-func TestUsedQueuesAreNotToldUnused(t *testing.T) {
+func TestQueuesInUseAreNotReportedAsUnused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.publish("1")

@@ -87,8 +87,8 @@ func Elsewhere() map[string][]string {
 		"P4":  {"broker/listener TestWebSocketOnEveryKindOfPort", "cmd/node TestProtocolsAreServedOnEveryTransport", "test/page TestWebSocketClientsInABrowser"},
 		"P6":  {"broker/protocol/amqp10 TestJMSCommitFailsIfAnyPartIsLost", "test/sim TestJMSClientOutlivesANode"},
 		"P7":  {"test/compat TestRabbitHole", "test/compat/admin TestRabbitmqadminIsAnsweredAsByRabbitMQ", "broker/management TestStrictClientsFindTheirFields"},
-		"Q6":  {"broker/leader TestMessagesExpireAnywhere", "broker/transient TestABacklogThatIsGoneKeepsNothing"},
+		"Q6":  {"broker/leader TestMessagesExpireAtAnyPosition", "broker/transient TestABacklogThatIsGoneKeepsNothing"},
 		"Q7":  {"test/proof minority", "test/sim TestWithoutAMajorityPublishesFailInTime", "cluster/edge TestQ7PublishesTimeOutWithoutALeader", "cluster/meta TestMinorityFailsInTime"},
-		"Q9":  {"broker/leader TestReturnsMayCountAsFailures"},
+		"Q9":  {"broker/leader TestRequeuesMayCountAsFailures"},
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // Messages that are added in any order come out sorted, each with the targets that already have it.
-func TestALineKeepsItsOrder(t *testing.T) {
+func TestBacklogKeepsItsOrder(t *testing.T) {
 	holders := [][]queue.ID{nil, {1}, {2}, {1, 2, 3}}
 	for seed := range uint64(5) {
 		rng := rand.New(rand.NewPCG(seed, 0))
@@ -59,7 +59,7 @@ func TestALineKeepsItsOrder(t *testing.T) {
 }
 
 // A long backlog takes little memory, even if its numbers are interleaved with those for other targets.
-func TestALineIsSmall(t *testing.T) {
+func TestBacklogUsesLittleMemory(t *testing.T) {
 	const n = 1 << 18
 	for step, most := range map[uint64]float64{1: 0.01, 2: 0.26, 15: 2, 100: 3} {
 		var l backlog

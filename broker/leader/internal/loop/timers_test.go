@@ -21,7 +21,7 @@ func runTimers(c *Timers, d time.Duration) {
 	}
 }
 
-func TestNoDeadlineStopsOtherTimers(t *testing.T) {
+func TestExtremeDeadlinesDoNotStopOtherTimers(t *testing.T) {
 	for name, c := range map[string]struct {
 		at    time.Time
 		fires bool
@@ -74,7 +74,7 @@ func TestTimersUseTheMonotonicClock(t *testing.T) {
 		t.Errorf("deadline %v has no monotonic reading", a.at)
 	}
 }
-func TestClockRingsInOrder(t *testing.T) {
+func TestTimersFireInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTimers()
 		start := time.Now()

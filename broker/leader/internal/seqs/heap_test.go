@@ -10,7 +10,7 @@ type key uint64
 
 func (k key) Before(o key) bool { return k < o }
 
-func TestHeapGivesTheLeastFirst(t *testing.T) {
+func TestHeapPopsTheSmallestFirst(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	var h Heap[key]
 	var model []key

@@ -67,7 +67,7 @@ func TestHighestSeen(t *testing.T) {
 	}
 }
 
-func TestMapsThatWereLargeGiveTheirRoomBack(t *testing.T) {
+func TestUnackedMapShrinks(t *testing.T) {
 	const n = 200_000
 	heap := func() uint64 {
 		runtime.GC()
@@ -98,7 +98,7 @@ func TestMapsThatWereLargeGiveTheirRoomBack(t *testing.T) {
 	runtime.KeepAlive(q)
 }
 
-func TestLowest(t *testing.T) {
+func TestUnackedAfterReturnsTheLowestNumbersInOrder(t *testing.T) {
 	for _, n := range []uint64{0, 1, unackedSortLimit - 1, unackedSortLimit, unackedSortLimit + 1, 5 * unackedSortLimit} {
 		out := make(map[uint64]unackedMessage)
 		for seq := range n {
