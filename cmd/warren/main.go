@@ -56,10 +56,14 @@ func asTool(args []string) (program string, rest []string, ok bool) {
 }
 
 func command() *cobra.Command {
+	const summary = "Warren is a clustered message broker for AMQP 0-9-1, AMQP 1.0, MQTT and STOMP, with an XMPP gateway"
 	root := &cobra.Command{
-		Use:           "warren",
-		Short:         "Warren is a clustered message broker for AMQP 0-9-1, AMQP 1.0, MQTT and STOMP",
-		Long:          "Warren is a clustered message broker for AMQP 0-9-1, AMQP 1.0, MQTT and STOMP.\n\nTo inspect or manage a running node, use \"warren ctl\". Run \"warren ctl help\" to list its commands.\nYou can omit \"ctl\", as in \"warren status\" or \"warren drain\".",
+		Use:   "warren",
+		Short: summary,
+		Long: summary + `.
+
+To inspect or manage a running node, use "warren ctl". Run "warren ctl help" to list its commands.
+You can omit "ctl", as in "warren status" or "warren drain".`,
 		Version:       buildinfo.Version(version),
 		SilenceUsage:  true,
 		SilenceErrors: true,
