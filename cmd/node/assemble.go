@@ -1,13 +1,10 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
-	"errors"
-	"fmt"
 	"math/rand/v2"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -15,19 +12,32 @@ import (
 
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/deadletter"
-	"github.com/warrenmq/warren/broker/leader"
-	"github.com/warrenmq/warren/broker/management"
-	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/observe"
 	"github.com/warrenmq/warren/broker/routing"
+	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/broker/transient"
 	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cluster/edge"
-	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/cluster/log/stall"
 	"github.com/warrenmq/warren/cluster/membership"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/cluster/roster"
 	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/cmd/datadir"
+	"github.com/warrenmq/warren/cmd/node/internal/adapt"
+	"github.com/warrenmq/warren/cmd/node/internal/collect"
+	"github.com/warrenmq/warren/cmd/node/internal/discovery"
+	"github.com/warrenmq/warren/cmd/node/internal/diskwatch"
+	"github.com/warrenmq/warren/cmd/node/internal/links"
+	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
+	"github.com/warrenmq/warren/cmd/node/internal/outboxes"
+	"github.com/warrenmq/warren/cmd/node/internal/provision"
+	"github.com/warrenmq/warren/cmd/node/internal/quotas"
 	"github.com/warrenmq/warren/cmd/node/internal/removals"
+	"github.com/warrenmq/warren/cmd/node/internal/spilling"
 )
 
 // metaGroup is the meta group's number among the Raft groups.
@@ -37,358 +47,227 @@ const metaGroup = 0
 // 1 s before they elect another leader.
 const lease = 700 * time.Millisecond
 
+// builder creates and starts a Node. It holds the components that the Node itself does not use after startup.
+type builder struct {
+	*Node
+	started   time.Time
+	dir       *datadir.Dir // nil if an embedding program manages the data directory
+	discovery discovery.Plan
+	stores    datadir.Stores
+	clock     *cluster.Clock
+	conns     *peer.Conns
+	server    *peer.Server
+
+	edge        *edge.Edge
+	definitions *cluster.Definitions
+	leading     *cluster.Leading
+	routes      *routing.Table
+	deadLetters *deadletter.Router
+	removals    *removals.Recorder
+	transient   *transient.Log
+	spiller     spilling.Spiller
+
+	logins        adapt.LeasedLogins
+	attempts      auth.Attempts
+	roster        *roster.Roster
+	quotas        *quotas.Quotas
+	stats         stats.Node
+	recorder      *observe.Recorder
+	importer      *provision.Importer
+	eventExchange *outboxes.EventExchange
+	frontEnds     frontEnds
+	links         links.Links
+}
+
 // assemble creates the components without starting them.
-func (n *Node) assemble(peerAddr string) error {
-	n.peerAddr = peerAddr
-	n.clock = cluster.NewClock(n.cfg.World.WallClock, n.logger)
-	n.assembleOutboxes()
-	if err := n.assemblePeers(peerAddr); err != nil {
+func (b *builder) assemble(keys *security.Keys, incarnation string) error {
+	peerAddr := b.endpoints.Peers.Addr().String()
+	b.clock = cluster.NewClock(b.cfg.World.WallClock, b.cfg.Logger)
+	b.outboxes = outboxes.New(b.cfg.Name, b.cfg.eventVHost(), b.cfg.amqp091().MaxPropertyBytes())
+	b.outboxes.Events.AMQP10 = b.cfg.Events.AMQP10
+	b.ineligible = nodestate.NewIneligibility(func(yield bool) { b.cluster.Host.Yield(yield) })
+	if err := b.assemblePeers(keys, incarnation, peerAddr); err != nil {
 		return err
 	}
-	if err := n.assembleMeta(peerAddr); err != nil {
+	if err := b.assembleMeta(peerAddr); err != nil {
 		return err
 	}
-	if err := n.assembleQueues(); err != nil {
+	if err := b.assembleQueues(incarnation); err != nil {
 		return err
 	}
-	n.attempts.Sources = n.cfg.Auth.TrackSources
-	clients, api, err := n.cfg.Auth.steps(n.cfg.Logger)
+	b.attempts.Sources = b.cfg.Auth.TrackSources
+	clients, api, err := b.cfg.Auth.steps(b.cfg.Logger)
 	if err != nil {
 		return err
 	}
 	users := auth.Config{
 		Backends:        clients,
-		User:            n.meta.User,
-		Permission:      n.meta.Permission,
-		TopicPermission: n.meta.TopicPermission,
-		VHost:           n.hasVHost,
-		LoopbackUsers:   n.cfg.LoopbackUsers,
-		Mechanisms:      n.cfg.Auth.Mechanisms,
-		AnonymousUser:   n.cfg.Auth.AnonymousUser,
-		CertLogin:       n.cfg.Auth.CertLogin,
-		Attempts:        &n.attempts,
+		User:            b.cluster.Meta.User,
+		Permission:      b.cluster.Meta.Permission,
+		TopicPermission: b.cluster.Meta.TopicPermission,
+		VHost:           b.view.HasVHost,
+		LoopbackUsers:   b.cfg.LoopbackUsers,
+		Mechanisms:      b.cfg.Auth.Mechanisms,
+		AnonymousUser:   b.cfg.Auth.AnonymousUser,
+		CertLogin:       b.cfg.Auth.CertLogin,
+		Attempts:        &b.attempts,
 	}
-	n.checker = auth.New(users)
+	b.logins = adapt.LeasedLogins{Checker: auth.New(users), Meta: b.cluster.Meta, Logger: b.cfg.Logger}
 	users.Backends = api
-	n.apiChecker = auth.New(users)
-	n.meta.Watch(func(changes []topology.Change) {
-		n.routes.Apply(changes)
-		n.definitions.Changed(changes)
-		n.engines.Changed(changes)
-		n.forgetCounters(changes)
+	apiLogins := adapt.LeasedLogins{Checker: auth.New(users), Meta: b.cluster.Meta, Logger: b.cfg.Logger}
+	b.cluster.Meta.Watch(func(changes []topology.Change) {
+		b.routes.Apply(changes)
+		b.definitions.Changed(changes)
+		b.cluster.Engines.Changed(changes)
+		collect.ForgetCounters(&b.stats, changes)
 	})
-	n.meta.WatchGroups(func([]meta.GroupInfo) { n.engines.Raised() })
-	n.assembleQuotas()
-	return n.assembleOperators()
+	b.cluster.Meta.WatchGroups(func([]meta.GroupInfo) { b.cluster.Engines.Raised() })
+	return b.assembleFeatures(apiLogins)
 }
 
-func (n *Node) hasVHost(name string) (ok bool) {
-	n.meta.View(func(t *topology.Topology) { ok = t.VHost(name) != nil })
-	return ok
-}
-
-// clusterID is "" until the node belongs to a cluster.
-func (n *Node) clusterID() string {
-	if n.meta == nil {
-		return ""
-	}
-	return n.meta.ClusterID()
-}
-
-func (n *Node) assemblePeers(peerAddr string) (err error) {
-	w := n.cfg.World
+func (b *builder) assemblePeers(keys *security.Keys, incarnation, peerAddr string) (err error) {
+	w := b.cfg.World
 	var key []byte
-	if n.keys != nil {
-		key = n.keys.GossipKey()
+	if keys != nil {
+		key = keys.GossipKey()
 	}
-	n.members, err = membership.New(membership.Config{
-		Name: n.cfg.Name, Incarnation: n.folder.Incarnation(), Epoch: n.self.Epoch,
-		ClusterID:  n.gossipedCluster,
-		Superseded: func(reason string) { n.conns.Fence(reason) },
-		BindAddr:   n.cfg.Gossip, AdvertiseAddr: n.cfg.Advertise,
-		PeerAddr: peerAddr, AMQPAddr: n.clients.Addr().String(), Zone: n.cfg.Zone, Version: n.cfg.Version,
-		Seeds: n.discovery.seeds, Key: key, Transport: w.Gossip, Logger: n.logger,
+	b.cluster.Members, err = membership.New(membership.Config{
+		Name: b.cfg.Name, Incarnation: incarnation, Epoch: b.cluster.Self.Epoch,
+		ClusterID:  func() string { return cmp.Or(b.view.ClusterID(), b.discovery.Cluster) },
+		Superseded: func(reason string) { b.conns.Fence(reason) },
+		BindAddr:   b.cfg.Gossip, AdvertiseAddr: b.cfg.Advertise,
+		PeerAddr: peerAddr, AMQPAddr: b.endpoints.AMQPAddr(), Zone: b.cfg.Zone, Version: b.cfg.Version,
+		Seeds: b.discovery.Seeds, Key: key, Transport: w.Gossip, Logger: b.cfg.Logger,
 	})
 	if err != nil {
 		return err
 	}
-	identity := peer.Identity{ServerID: n.self.Node, Epoch: n.self.Epoch, Process: rand.Uint64(), ClusterID: n.clusterID}
-	server := peer.ServerConfig{Identity: identity, Open: openCall, Logger: n.logger}
-	conns := peer.ConnsConfig{Identity: identity, Resolver: n.members, Dial: w.Dial, Responds: n.members.Responds, Clock: n.clock.Clock, Logger: n.logger}
-	if n.keys != nil {
-		serverTLS, clientTLS, err := n.keys.NodeTLS(n.self.Node)
+	identity := peer.Identity{ServerID: b.cluster.Self.Node, Epoch: b.cluster.Self.Epoch, Process: rand.Uint64(), ClusterID: b.view.ClusterID}
+	server := peer.ServerConfig{Identity: identity, Open: openCall, Logger: b.cfg.Logger}
+	conns := peer.ConnsConfig{
+		Identity: identity, Resolver: b.cluster.Members, Dial: w.Dial, Responds: b.cluster.Members.Responds, Clock: b.clock.Clock, Logger: b.cfg.Logger,
+	}
+	if keys != nil {
+		serverTLS, clientTLS, err := keys.NodeTLS(b.cluster.Self.Node)
 		if err != nil {
 			return err
 		}
 		server.TLS, server.CheckPeer = serverTLS, security.CheckPeer
 		conns.TLS = func(id string) *tls.Config { return security.Expect(clientTLS, id) }
 	}
-	if n.server, err = peer.NewServer(server); err != nil {
+	if b.server, err = peer.NewServer(server); err != nil {
 		return err
 	}
-	if n.conns, err = peer.NewConns(conns); err != nil {
+	if b.conns, err = peer.NewConns(conns); err != nil {
 		return err
 	}
-	n.transports, err = peer.NewTransports(peer.TransportsConfig{
-		Identity: identity, Conns: n.conns, Lease: lease, Alarms: n.onPeerAlarms, SnapshotRate: n.cfg.SnapshotRate, Logger: n.logger,
+	b.cluster.Flags = nodestate.NewFlags(b.conns.TellAlarms, func() stall.State { return b.disk.State() })
+	b.cluster.Transports, err = peer.NewTransports(peer.TransportsConfig{
+		Identity: identity, Conns: b.conns, Lease: lease, Alarms: b.onPeerAlarms, SnapshotRate: b.cfg.SnapshotRate, Logger: b.cfg.Logger,
 		Comes: func(id uint64) bool {
-			g, known := n.meta.Group(id)
-			return known && g.Hosts(n.self.Node) && n.host.Comes(id)
+			g, known := b.cluster.Meta.Group(id)
+			return known && g.Hosts(b.cluster.Self.Node) && b.cluster.Host.Comes(id)
 		},
-	}, n.server)
+	}, b.server)
 	if err != nil {
 		return err
 	}
-	n.members.Watch(n.linkTo)
-	return n.assembleAlarms()
+	b.disk = diskwatch.New(diskwatch.Config{
+		Log: b.log, MetaGroup: metaGroup, Transports: b.cluster.Transports, Flags: b.cluster.Flags, Ineligible: b.ineligible,
+		StallTimeout: b.cfg.StallTimeout, Logger: b.cfg.Logger,
+		MetaProgress:  func() (uint64, bool) { return b.cluster.Meta.WriteProgress() },
+		OpenSnapshots: func(group uint64) (raft.SnapshotStore, error) { return w.Snapshots(b.cfg.path("groups"), group) },
+	})
+	b.cluster.Members.Watch(b.linkTo)
+	return b.assembleAlarms()
 }
 
 // openCall reports whether a node that has no cluster yet may call a gRPC method.
 func openCall(method string) bool { return strings.HasPrefix(method, "/warren.v1.Bootstrap/") }
 
-func (n *Node) assembleMeta(peerAddr string) (err error) {
+func (b *builder) assembleMeta(peerAddr string) (err error) {
 	cfg := meta.Config{
 		Self: meta.Node{
-			ID: n.self.Node, Name: n.cfg.Name, Zone: n.cfg.Zone, PeerAddr: peerAddr,
-			AMQPAddr: n.clients.Addr().String(), Version: n.cfg.Version, Epoch: n.self.Epoch,
+			ID: b.cluster.Self.Node, Name: b.cfg.Name, Zone: b.cfg.Zone, PeerAddr: peerAddr,
+			AMQPAddr: b.endpoints.AMQPAddr(), Version: b.cfg.Version, Epoch: b.cluster.Self.Epoch,
 		},
-		Expect:    n.discovery.expect,
-		Seeded:    n.discovery.seeded,
-		Stores:    n.stores.Meta,
-		Transport: n.transports.Transport(metaGroup),
-		Conns:     n.conns,
-		Members:   n.metaMembers,
-		Replica:   n.transports.Replica,
-		Limits:    n.cfg.ClusterLimits,
+		Expect:    b.discovery.Expect,
+		Seeded:    b.discovery.Seeded,
+		Stores:    b.stores.Meta,
+		Transport: b.cluster.Transports.Transport(metaGroup),
+		Conns:     b.conns,
+		Members:   b.view.MetaMembers,
+		Replica:   b.cluster.Transports.Replica,
+		Limits:    b.cfg.ClusterLimits,
 
-		ClockReady: n.clock.Ready(),
-		Clock:      n.clock.Now,
+		ClockReady: b.clock.Ready(),
+		Clock:      b.clock.Now,
 
 		ClosedReplica: func(ctx context.Context, serverID string, group uint64) (peer.ClosedReplica, error) {
-			return n.host.ClosedReplica(ctx, serverID, group) // the host is created later
+			return b.cluster.Host.ClosedReplica(ctx, serverID, group) // the host is created later
 		},
-		MQTTLimits: n.cfg.Protocols.MQTTLimits, Events: n.eventPublisher(),
+		MQTTLimits: b.cfg.Protocols.MQTTLimits, Events: b.outboxes.Events,
 
-		GroupsPerNode: n.cfg.GroupsPerNode, Replicas: n.cfg.Replicas,
-		RebuildAfter: n.cfg.RebuildAfter, ForgetAfter: n.cfg.ForgetAfter,
-		MaxVoters: n.cfg.MetaVoters, StallTimeout: n.cfg.StallTimeout,
+		GroupsPerNode: b.cfg.GroupsPerNode, Replicas: b.cfg.Replicas,
+		RebuildAfter: b.cfg.RebuildAfter, ForgetAfter: b.cfg.ForgetAfter,
+		MaxVoters: b.cfg.MetaVoters, StallTimeout: b.cfg.StallTimeout,
 
-		Logger: n.logger,
+		Logger: b.cfg.Logger,
 	}
-	cfg.Stores.Snapshots = n.disk.snapshots.Snapshots(n.stores.Meta.Snapshots)
-	if err := n.first(&cfg); err != nil {
-		return err
-	}
+	cfg.Stores.Snapshots = b.disk.Snapshots.Snapshots(b.stores.Meta.Snapshots)
+	b.first(&cfg)
 	m, err := meta.New(cfg)
 	if err != nil {
 		return err
 	}
-	n.meta = m
-	m.Register(n.server)
+	b.cluster.Meta = m
+	m.Register(b.server)
 	return nil
 }
 
-func (n *Node) metaMembers() []meta.Member {
-	members := n.members.Members()
-	list := make([]meta.Member, len(members))
-	for i, m := range members {
-		list[i] = meta.Member{ID: m.ID, Name: m.Name, Epoch: m.Epoch, Alive: m.Alive,
-			Ended: n.liveness.Ended(leader.EdgeID{Node: m.ID, Epoch: m.Epoch})}
-	}
-	return list
-}
-
-func (n *Node) assembleQueues() (err error) {
-	n.liveness = n.newLiveness()
-	n.conns.WatchDead(func(id string) {
-		if !n.conns.Up(id) { // otherwise it has restarted, and Dead would mark the new process
-			n.liveness.Dead(id)
+// assembleAlarms creates the memory and disk monitor. Its alarms reach the other nodes with the connection heartbeats.
+func (b *builder) assembleAlarms() (err error) {
+	if m, ok := b.cfg.resources().(*alarm.Machine); ok {
+		if err := m.CheckProc(); err != nil {
+			b.cfg.Logger.Warn("/proc is not readable, so memory use is estimated and cgroup limits are unknown; mount /proc or set --memory", "error", err)
 		}
-	})
-	n.conns.WatchDead(func(string) { n.meta.Look() })
-	n.conns.WatchDead(n.alarms.Gone)
-	n.conns.Watch(func(id string, up bool) {
-		if up {
-			n.liveness.Up(id)
-		}
-	})
-	n.engines = &cluster.Engines{LeaderOf: n.leaderHere}
-	if err := n.assembleEdge(); err != nil {
-		return err
 	}
-	n.definitions = cluster.NewDefinitions(cluster.DefinitionsConfig{
-		Self: n.self, Meta: n.meta, Edge: n.edge, Engines: n.engines, Logger: n.logger,
-		GroupSize: n.meta.Replicas(), EnsureGroup: n.meta.EnsureGroup, Locator: n.cfg.LeaderLocator, Alive: n.alive,
-		ReplicateTransient: n.cfg.ReplicateTransient,
-		Route: func(vhost, exchange string, m *queue.Message) []queue.ID {
-			return deadletter.Queues(n.routes, vhost, exchange, m)
-		},
-		Stats: &n.stats,
+	b.cluster.Alarms, err = alarm.New(alarm.Config{
+		Self: b.cluster.Self.Node, Resources: b.cfg.resources(),
+		Watermark: b.cfg.Watermark, DiskFreeLimit: b.cfg.DiskFreeLimit,
+		DiskNeeded: uint64(b.log.NeedsFor(int64(b.cfg.MaxMessageBytes))), MemoryLimit: b.cfg.MemoryLimit,
+		Tell: b.announceAlarms, Locate: b.view.StoredAt, Logger: b.cfg.Logger,
 	})
-	n.routes = routing.NewTable(routing.Config{Local: n.definitions.Led, Random: rand.IntN})
-	ofQueues := n.logger.With("category", "queue")
-	n.deadLetters = deadletter.New(deadletter.Config{
-		Routes: n.routes, Publisher: deadLetterPublisher{n.edge}, Ready: n.meta.Ready(), Current: n.current, Level: n.meta.Level,
-		Name: n.queueName, Logger: ofQueues,
-	})
-	n.removals = removals.New(&n.stats, ofQueues)
-	n.leading = &cluster.Leading{
-		Self: n.self, Meta: n.meta, Edge: n.edge, Engines: n.engines, Liveness: n.liveness, Clock: n.clock.Now,
-		Unused: n.definitions.Unused, Expired: n.definitions.Expired, DeadLetter: n.deadLetters.DeadLetter, Ledger: n.removals.Observe,
-		CountReturns: n.cfg.CountReturns, VHosts: &n.stats.VHosts, Filters: &n.stats.Filters, Releases: &n.stats.Releases, Logger: ofQueues,
-		DroppedAnnotations: &n.stats.DroppedAnnotations,
-	}
-	if err := n.assembleTransient(); err != nil {
-		return err
-	}
-	n.host, err = group.NewHost(group.Config{
-		Self:    n.self.Node,
-		Entries: func(id uint64) (group.Entries, error) { return n.log.Group(id), nil },
-		Stable: func(id uint64) (raft.StableStore, error) {
-			return n.disk.stable.Stable(n.stores.HardState.Group(id)), nil
-		},
-		Snapshots: n.openSnapshots,
-		Transport: func(id uint64) group.Transport { return groupTransport{n.transports.Transport(id)} },
-		Lead:      n.lead,
-		Life:      n.recoveryEpoch,
-		Queues:    n.queuesIn,
-		Resign:    n.engines.Resign,
-		Applied:   n.engines.Applied,
-		Replicas:  n.replicas,
-		Expel:     n.transports.Expel,
-		Conn:      n.conns.Conn,
-		Wipe: func(id uint64) error {
-			return errors.Join(n.log.DropGroup(id), n.cfg.World.DropSnapshots(n.path("groups"), id))
-		},
-		Forgot:         n.stores.MayHaveLost,
-		Preferred:      n.wanted,
-		Yields:         n.cannotLead,
-		Clock:          n.clock.Now,
-		SnapshotLimits: n.cfg.World.SnapshotLimits,
-		Logger:         n.logger,
-	})
-	if err != nil {
-		return err
-	}
-	n.host.Register(n.server)
-	return nil
+	return err
 }
 
-func (n *Node) assembleEdge() error {
-	incarnation, err := strconv.ParseUint(n.folder.Incarnation(), 16, 64)
-	if err != nil {
-		return fmt.Errorf("incarnation: %w", err)
+// announceAlarms sends this node's alarms to its peers. During a disk alarm, the node leads no group that another node can
+// lead, so publishing continues while a majority has free space.
+func (n *Node) announceAlarms(k alarm.Kind) {
+	flags := uint32(k)
+	if n.ineligible.Is(nodestate.ShuttingDown) {
+		flags |= nodestate.FlagShuttingDown
 	}
-	n.edge = edge.New(edge.Config{
-		Self:      n.self,
-		Session:   queue.Session{Incarnation: incarnation, Epoch: n.self.Epoch},
-		Local:     n.engines,
-		Conns:     n.conns,
-		Locate:    func(id queue.ID) (edge.Target, bool) { return cluster.Locate(n.meta, id) },
-		Replicas:  n.replicas,
-		HomeAlive: n.homeAlive,
-		AnyGroup:  n.anyLedGroup,
-		Caller:    caller,
-		Match:     management.MatchMessages,
-		Logger:    n.logger,
-
-		UnconfirmedBytes: n.cfg.UnconfirmedBytes, PublishTimeout: n.cfg.PublishTimeout,
-	})
-	n.edge.Register(n.server)
-	return nil
+	n.cluster.Flags.Announce(&flags)
+	n.outboxes.ReportAlarms(k)
+	n.ineligible.Set(nodestate.DiskAlarm, k&alarm.Disk != 0)
 }
 
-// groupTransport adapts a peer.Transport to group.Transport.
-type groupTransport struct{ *peer.Transport }
-
-func (t groupTransport) LastIndex(id string) (uint64, time.Time) {
-	p := t.Progress(id)
-	return p.LastIndex, p.At
+// onPeerAlarms records a peer's alarms and state flags.
+func (b *builder) onPeerAlarms(serverID string, alarms uint32) {
+	b.cluster.Flags.Record(serverID, alarms)
+	b.cluster.Alarms.Heard(serverID, alarm.Kind(alarms))
 }
 
-func caller(ctx context.Context) (leader.EdgeID, bool) {
-	c, ok := peer.CallerOf(ctx)
-	return leader.EdgeID{Node: c.ServerID, Epoch: c.Epoch}, ok
-}
-
-// corrupt stops a replica whose log is unreadable. It neither serves nor votes until the other replicas have rebuilt
-// it.
-func (n *Node) corrupt(id uint64, cause error) {
-	n.host.Corrupt(id, cause)
-}
-
-// lead serves a group that this node leads, once it knows that no forced recovery has made its replica stale.
-func (n *Node) lead(ctx context.Context, g *group.Group, term uint64) {
-	select {
-	case <-n.clock.Ready(): // follows the meta group's Ready
-	case <-ctx.Done():
+// linkTo connects to every member that joins, so that all nodes receive each other's alarms.
+func (b *builder) linkTo(e membership.Event) {
+	if e.Kind != membership.Joined {
 		return
 	}
-	if g.Lives() {
-		n.leading.Lead(ctx, g.ID(), term, g)
+	for _, id := range b.cluster.Meta.Forgotten() { // a new member is often a forgotten node with a new disk
+		b.conns.Forget(id)
 	}
-}
-
-func (n *Node) recoveryEpoch(id uint64) group.Life {
-	g, _ := n.meta.Group(id)
-	return group.Life{Number: g.Life, Heir: g.Heir, Empty: g.Empty}
-}
-
-func (n *Node) queuesIn(id uint64) (queues []queue.ID) {
-	n.meta.View(func(t *topology.Topology) {
-		for _, q := range t.QueuesIn(id) {
-			queues = append(queues, q.ID)
-		}
-	})
-	return queues
-}
-
-// spares reports whether the other replicas of a group are healthy enough to rebuild the local one.
-func (n *Node) spares(id uint64) bool {
-	return n.host.Spares(id, n.alive)
-}
-
-func (n *Node) alive(serverID string) bool {
-	m, ok := n.members.Member(serverID)
-	return ok && m.Alive
-}
-
-func (n *Node) peers() []cluster.Peer {
-	members := n.members.Members()
-	list := make([]cluster.Peer, len(members))
-	for i, m := range members {
-		list[i] = cluster.Peer{ID: leader.EdgeID{Node: m.ID, Epoch: m.Epoch}, Alive: m.Alive}
+	if _, err := b.conns.Conn(e.Member.ID); err != nil {
+		b.cfg.Logger.Debug("cannot connect to cluster member", "node", e.Member.ID, "error", err)
 	}
-	return list
-}
-
-func (n *Node) replicas(id uint64) []string {
-	g, _ := n.meta.Group(id)
-	return g.Replicas
-}
-
-// leaderHere returns a group's leader as the local replica knows it. If hosted is false, the caller must query other
-// nodes. That includes a replica that was removed from the group or has not joined it yet, because no leader contacts
-// it.
-func (n *Node) leaderHere(id uint64) (serverID string, hosted bool) {
-	g, _ := n.meta.Group(id)
-	if !g.Hosts(n.self.Node) {
-		return "", false
-	}
-	serverID, hosted = n.host.Leader(id)
-	return serverID, hosted && (serverID != "" || slices.Contains(g.Replicas, n.self.Node))
-}
-
-// homeAlive reports whether a process with transient queues counts as running. It does until it is known to have exited
-// and its queues are no longer defined.
-func (n *Node) homeAlive(home leader.EdgeID) (alive bool) {
-	if !n.liveness.Gone(home) {
-		return true
-	}
-	n.meta.View(func(t *topology.Topology) {
-		for _, q := range t.QueuesAt(home.Node) {
-			alive = alive || q.HomeEpoch == home.Epoch
-		}
-	})
-	return alive
 }

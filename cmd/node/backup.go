@@ -5,33 +5,34 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/restore"
 	"github.com/warrenmq/warren/broker/topology"
-	"github.com/warrenmq/warren/cluster/alarm"
 	"github.com/warrenmq/warren/cluster/capture"
 	"github.com/warrenmq/warren/cluster/security"
 )
 
 // assembleCapture serves this node's replicas to backups, and returns the functions by which it takes its own.
-func (n *Node) assembleCapture() (management.CaptureFunc, management.CutFunc) {
+func (b *builder) assembleCapture() (management.CaptureFunc, management.CutFunc) {
 	service := capture.New(capture.Config{
-		Self: n.self.Node, Group: n.host.Group, Conn: n.conns.Conn, NodeName: security.NodeName,
+		Self: b.cluster.Self.Node, Group: b.cluster.Host.Group, Conn: b.conns.Conn, NodeName: security.NodeName,
 		Replicas: func(group uint64) []string {
-			return slices.DeleteFunc(slices.Clone(n.replicas(group)), func(id string) bool { return !n.alive(id) && !n.conns.Up(id) })
+			return slices.DeleteFunc(slices.Clone(b.view.Replicas(group)), func(id string) bool { return !b.view.Alive(id) && !b.conns.Up(id) })
 		},
-		DiskAlarm: func() bool { return n.alarms.Short(n.self.Node)&alarm.Disk != 0 },
+		DiskAlarm: func() bool { return b.view.HasDiskAlarm(b.cluster.Self.Node) },
 		Groups: func() (ids []uint64) {
-			for _, g := range n.meta.Groups() {
+			for _, g := range b.cluster.Meta.Groups() {
 				ids = append(ids, g.ID)
 			}
 			return ids
 		},
 		Defined: func(id queue.ID) (defined bool) {
-			n.definitions.View(func(t *topology.Topology) { defined = t.QueueByID(id) != nil })
+			b.definitions.View(func(t *topology.Topology) { defined = t.QueueByID(id) != nil })
 			return defined
 		},
 	})
-	service.Register(n.server)
+	service.Register(b.server)
 	separately := func(ctx context.Context, queues []*topology.Queue) (management.Capture, error) {
 		return asCapture(service.Capture(ctx, queues))
 	}
@@ -47,4 +48,13 @@ func asCapture(c *capture.Capture, err error) (management.Capture, error) {
 		return nil, err
 	}
 	return c, nil
+}
+
+func (b *builder) restoreService() *restore.Service {
+	return &restore.Service{
+		Definitions: b.definitions, Queues: b.queues(), Groups: b.edge, Alarms: b.cluster.Alarms, MQTT: b.cluster.Meta.MQTT(),
+		Links:       &restore.Links{Definitions: b.definitions, Workers: b.cluster.Meta.Workers(), ClusterID: b.view.ClusterID},
+		Converter:   convert.Converter{},
+		DefaultUser: b.cfg.First.User, DefaultVHost: b.cfg.First.VHost, Limits: b.cfg.ClusterLimits,
+	}
 }

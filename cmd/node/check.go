@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/broker/tracing"
 	"github.com/warrenmq/warren/broker/wire"
 	"github.com/warrenmq/warren/cluster/membership"
 	"github.com/warrenmq/warren/cluster/meta"
@@ -32,12 +33,11 @@ func (c Config) Check() error {
 	}
 	c.Logger = slog.New(slog.DiscardHandler)
 	c = c.withDefaults()
-	n := &Node{cfg: c, logger: c.Logger}
 	_, _, errBackends := c.Auth.steps(c.Logger)
-	_, errLogin := n.login()
+	_, errLogin := c.login()
 	return errors.Join(
-		c.checkLimits(), cmp.Or(c.checkClientLimits(), n.validateClientLimits()), c.checkPathPrefix(),
-		c.checkCertificates(), cmp.Or(errBackends, errLogin), cmp.Or(c.checkListeners(), n.checkPeering()), c.checkRequiredPlugins(), c.checkXMPP(),
+		c.checkLimits(), cmp.Or(c.checkClientLimits(), c.validateClientLimits()), c.checkPathPrefix(),
+		c.checkCertificates(), cmp.Or(errBackends, errLogin), cmp.Or(c.checkListeners(), c.checkPeering()), c.checkRequiredPlugins(), c.checkXMPP(),
 	)
 }
 
@@ -63,7 +63,8 @@ func (c *Config) checkClientLimits() error {
 		errs = append(errs, c.invalid("heartbeat", "%.0f seconds is above the maximum of %.0f seconds", c.Heartbeat.Seconds(), limit.Seconds()))
 	}
 	if c.MaxMessageBytes > wire.BodySizeMax {
-		errs = append(errs, c.invalid("max-message-size", "%d bytes is above the maximum of %d bytes (%d MiB)", c.MaxMessageBytes, wire.BodySizeMax, wire.BodySizeMax>>20))
+		errs = append(errs, c.invalid("max-message-size", "%d bytes is above the maximum of %d bytes (%d MiB)",
+			c.MaxMessageBytes, wire.BodySizeMax, wire.BodySizeMax>>20))
 	}
 	if c.Prefetch > math.MaxUint16 {
 		errs = append(errs, c.invalid("default-prefetch", "%d is above the maximum of %d", c.Prefetch, math.MaxUint16))
@@ -157,7 +158,8 @@ func (c *Config) addListeners(all []boundAddress, listeners ...listenerSetting) 
 				if c.origin(this.flag).Default { // point to the setting that the operator wrote
 					blamed, other = other, this
 				}
-				errs = append(errs, c.invalid(blamed.flag, "address %s is also used by %s; give each listener its own port", blamed.address, c.origin(other.flag)))
+				errs = append(errs, c.invalid(blamed.flag, "address %s is also used by %s; give each listener its own port",
+					blamed.address, c.origin(other.flag)))
 			}
 			all = append(all, this)
 		}
@@ -185,21 +187,21 @@ func overlap(a, b *net.TCPAddr) bool {
 }
 
 // checkPeering checks the secret, the node's certificate and the gossip settings.
-func (n *Node) checkPeering() error {
-	c := &n.cfg
+func (c *Config) checkPeering() error {
 	if c.Secret != "" && len(c.Secret) < security.MinSecretBytes {
 		return c.invalid("secret", "the cluster secret is %d bytes long; use at least %d bytes", len(c.Secret), security.MinSecretBytes)
 	}
-	if err := n.secure(); err != nil {
+	keys, err := c.clusterKeys()
+	if err != nil {
 		return err
 	}
 	gossip := membership.Config{
 		Name: c.Name, Incarnation: "0123456789abcdef", Epoch: 1, Zone: c.Zone, Version: c.Version,
 		BindAddr: c.Gossip, AdvertiseAddr: c.Advertise, Seeds: c.Seeds,
 	}
-	if n.keys != nil {
-		gossip.Key = n.keys.GossipKey()
-		if _, _, err := n.keys.NodeTLS(c.Name + "@" + gossip.Incarnation); err != nil {
+	if keys != nil {
+		gossip.Key = keys.GossipKey()
+		if _, _, err := keys.NodeTLS(c.Name + "@" + gossip.Incarnation); err != nil {
 			return err
 		}
 	}
@@ -214,4 +216,9 @@ func (n *Node) checkPeering() error {
 		return c.invalid("advertise", "cannot resolve %q: %w", c.Advertise, err)
 	}
 	return nil
+}
+
+func badEndpoint(endpoint string) error {
+	_, _, err := tracing.ParseEndpoint(endpoint)
+	return err
 }

@@ -2,130 +2,120 @@ package node
 
 import (
 	"context"
-	"errors"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/inprocess"
 	"github.com/warrenmq/warren/broker/listener"
+	"github.com/warrenmq/warren/broker/outbox"
 	"github.com/warrenmq/warren/broker/protocol/amqp091"
 	"github.com/warrenmq/warren/broker/protocol/amqp10"
+	"github.com/warrenmq/warren/broker/tracing"
+	"github.com/warrenmq/warren/cmd/node/internal/adapt"
+	"github.com/warrenmq/warren/cmd/node/internal/links"
+	"github.com/warrenmq/warren/cmd/node/internal/operator"
+	"github.com/warrenmq/warren/cmd/node/internal/outboxes"
 )
 
-// coreLimits returns the settings of the core, without its dependencies.
-func (n *Node) coreLimits() core.Config {
-	c := &n.cfg
-	cfg := core.Config{
-		Node: c.Name, PublishTimeout: c.PublishTimeout, ConsumerTimeout: c.ConsumerTimeout,
-		MaxConnections: c.MaxConnections, MaxChannels: c.MaxChannels, MaxConsumers: c.MaxConsumers,
-		MaxMessageBytes: c.MaxMessageBytes, MaxPropertyBytes: c.amqp091().MaxPropertyBytes(),
-		DeliveryWindow: c.DeliveryWindow, DeliveryBudget: c.DeliveryBudget,
-		RelaxedRedeclare: c.RelaxedRedeclare, ReviseQueues: c.ReviseQueues,
-	}
-	cfg.AssemblyBytes, cfg.AssemblyTotal = n.partialMessageLimits()
-	return cfg
-}
-
-func (n *Node) listenerConfig() listener.Config {
-	c := &n.cfg
-	return listener.Config{
-		HandshakeTimeout: c.HandshakeTimeout, TLSTimeout: c.TLSTimeout, MaxConnections: c.MaxConnections,
-		MaxHandshakes: c.Auth.MaxHandshakes, MaxHandshakesPerAddress: c.Auth.MaxHandshakesPerAddress, Stats: &n.stats, Logger: n.logger,
-	}
-}
-
-func (c *Config) amqp091() amqp091.Config {
-	return amqp091.Config{
-		Product: c.Product, Version: c.ProductVersion, ClusterName: c.ClusterName, Information: "Warren " + c.Version,
-		ChannelMax: c.ChannelMax, FrameMax: c.FrameMax, InitialFrameMax: c.InitialFrameMax, Heartbeat: c.Heartbeat, Prefetch: c.Prefetch,
-	}
-}
-
-func (c *Config) amqp10() amqp10.Config {
-	return amqp10.Config{
-		Product: c.Product, Version: c.ProductVersion, ClusterName: c.ClusterName, Information: "Warren " + c.Version,
-		DefaultVHost: c.First.VHost, FrameMax: c.FrameMax, InitialFrameMax: c.InitialFrameMax, Heartbeat: c.Heartbeat,
-		MaxSessions: c.MaxSessions, MaxLinks: c.MaxLinks, ForbidAddressV1: c.ForbidAddressV1, MaxQueues: c.ClusterLimits.Queues,
-	}
-}
-
-// validateClientLimits runs the checks of the packages that serve clients.
-func (n *Node) validateClientLimits() error {
-	return errors.Join(n.cfg.amqp091().Validate(), n.cfg.amqp10().Validate(), n.coreLimits().ValidateLimits(), n.listenerConfig().Validate())
-}
-
 // startCore starts the broker that all protocols share.
-func (n *Node) startCore(p *parts) (*core.Broker, error) {
-	cfg := n.coreLimits()
-	cfg.Publisher, cfg.Queues, cfg.Routes = n.edge, queues{n.edge, n.definitions}, n.routes
-	cfg.Committer, cfg.Capacity = committer{n.edge}, n.edge
-	cfg.Definitions, cfg.Cleanup, cfg.Lease = n.definitions, n.definitions, n.meta.Lease()
-	cfg.Authenticator, cfg.Admission, cfg.ChannelsElsewhere = leasedLogins{n.checker, n}, admission{n.roster, n.meta}, n.roster.ChannelsElsewhere
-	cfg.Alarms, cfg.Stats, cfg.Changed, cfg.Logger = n.alarms, &n.stats, n.management.ClientChanged, n.logger
-	cfg.Quotas, cfg.Clock = n.quotas, n.clock.Now
-	cfg.Replicas = operatorsQueues{node: n, leaders: &leaderCache{node: n}}.replicas
-	cfg.ClusterID = n.clusterID
-	n.observeClients(&cfg)
-	if err := n.trace(p, &cfg); err != nil {
+func (b *builder) startCore(p *parts) (*core.Broker, error) {
+	cfg := b.cfg.coreLimits()
+	cfg.Publisher, cfg.Queues, cfg.Routes = b.edge, b.queues(), b.routes
+	cfg.Committer, cfg.Capacity = adapt.Committer{Edge: b.edge}, b.edge
+	cfg.Definitions, cfg.Cleanup, cfg.Lease = b.definitions, b.definitions, b.cluster.Meta.Lease()
+	cfg.Authenticator, cfg.ChannelsElsewhere = b.logins, b.roster.ChannelsElsewhere
+	cfg.Admission = adapt.Admission{Roster: b.roster, Meta: b.cluster.Meta}
+	cfg.Alarms, cfg.Stats, cfg.Changed, cfg.Logger = b.cluster.Alarms, &b.stats, b.management.ClientChanged, b.cfg.Logger
+	cfg.Quotas, cfg.Clock = b.quotas.Limiter, b.clock.Now
+	cfg.Replicas = operator.NewQueues(b.queues(), b.view).Replicas
+	cfg.ClusterID = b.view.ClusterID
+	cfg.Events = outbox.ClientEvents{Publisher: b.outboxes.Events, Node: b.cfg.Name}
+	cfg.Firehose, cfg.Interceptors = b.outboxes.Firehose, b.cfg.Events.Interceptors
+	if err := b.trace(p, &cfg); err != nil {
 		return nil, err
 	}
 	broker, err := core.New(cfg)
 	if err != nil {
 		return nil, err
 	}
-	n.meta.WatchPermissions(broker.Revise)
+	b.cluster.Meta.WatchPermissions(broker.Revise)
 	p.start("broker core", broker.Run)
-	p.start("MQTT wills", n.mqttJanitor(broker).Run)
-	n.broker.Store(broker)
+	p.start("MQTT wills", b.mqttJanitor(broker).Run)
+	b.clients.Broker.Store(broker)
 	return broker, nil
 }
 
 // serveClients starts the core and the front ends, and announces that the node is ready.
-func (n *Node) serveClients(p *parts) error {
-	broker, err := n.startCore(p)
+func (b *builder) serveClients(p *parts) error {
+	broker, err := b.startCore(p)
 	if err != nil {
 		return err
 	}
-	sockets, err := listener.NewServer(n.listenerConfig())
+	sockets, err := listener.NewServer(b.cfg.listenerConfig(&b.stats))
 	if err != nil {
 		return err
 	}
-	amqp, err := amqp091.New(broker, n.cfg.amqp091())
+	amqp, err := amqp091.New(broker, b.cfg.amqp091())
 	if err != nil {
 		return err
 	}
-	settings10 := n.cfg.amqp10()
-	settings10.ClaimContainer = n.roster.ClaimContainer
+	settings10 := b.cfg.amqp10()
+	settings10.ClaimContainer = b.roster.ClaimContainer
 	version10, err := amqp10.New(broker, settings10)
 	if err != nil {
 		return err
 	}
-	n.meta.Watch(version10.DefinitionsChanged)
+	b.cluster.Meta.Watch(version10.DefinitionsChanged)
 	amqp.AMQP10 = version10.Serve
-	proxy := listener.ProxyProtocol(n.cfg.Auth.Proxy)
-	endpoints := []listener.Endpoint{{Listener: n.clients, Proxy: proxy}}
-	if n.clientsTLS != nil {
-		endpoints = append(endpoints, listener.Endpoint{Listener: n.clientsTLS, TLS: n.clientTLS, Proxy: proxy})
-	}
-	p.start("AMQP", func(ctx context.Context) error { return sockets.Serve(ctx, amqp.Serve, endpoints...) })
-	if err := n.serveInProcess(p, amqp.Serve); err != nil {
+	ports := b.endpoints.AMQP(listener.ProxyProtocol(b.cfg.Auth.Proxy))
+	p.start("AMQP", func(ctx context.Context) error { return sockets.Serve(ctx, amqp.Serve, ports...) })
+	// Links to this node have handshake slots of their own, so network clients cannot delay them.
+	pipes, err := listener.NewServer(b.cfg.listenerConfig(&b.stats))
+	if err != nil {
 		return err
 	}
-	if err := n.startPlugins(p, broker, sockets, amqp.Serve); err != nil {
+	local := inprocess.NewListener(b.cfg.Name)
+	p.start("in-process AMQP", func(ctx context.Context) error {
+		return pipes.Serve(ctx, amqp.Serve, listener.Endpoint{Listener: local})
+	})
+	if err := b.startPlugins(p, broker, sockets, amqp.Serve); err != nil {
 		return err
 	}
-	if err := n.startXMPP(p, broker); err != nil {
+	if err := b.startXMPP(p, broker); err != nil {
 		return err
 	}
-	if n.cfg.Log != nil && n.cfg.Log.Published() != nil {
-		p.start("log exchange", n.publishLog)
+	if b.cfg.Log != nil && b.cfg.Log.Published() != nil {
+		p.start("log exchange", outboxes.LogExchange{
+			Name: b.cfg.Name, VHost: b.cfg.First.VHost, Lines: b.cfg.Log.Published,
+			Meta: b.cluster.Meta, Definitions: b.definitions, Routes: b.routes, Edge: b.edge, Logger: b.cfg.Logger,
+		}.Run)
 	}
-	n.startWorkers(p, broker)
-	p.start("maintenance", n.maintain)
-	n.ready.Store(true)
-	n.logger.Info("started TCP listener on " + n.clients.Addr().String()) // scripts wait for these words
-	if n.clientsTLS != nil {
-		n.logger.Info("started TLS (SSL) listener on " + n.clientsTLS.Addr().String())
+	// The links start after the front ends that they connect to, so that they stop before them.
+	supervisor := b.links.Open(links.Config{
+		ClusterName: b.cfg.ClusterName, PredeclaredShovels: b.cfg.PredeclaredShovels, Dial: b.cfg.World.Dial, Local: local,
+		Meta: b.cluster.Meta, View: b.view, Edge: b.edge, Clock: b.clock, Events: b.outboxes.Events, Logger: b.cfg.Logger,
+	})
+	p.start("shovels and federation links", supervisor.Run)
+	p.start("maintenance", b.drainer.Run)
+	b.health.SetServing()
+	b.endpoints.LogStarted()
+	b.cfg.Logger.Info("Server startup complete", "node", b.cfg.Name, "amqp", b.endpoints.AMQPAddr(), "cluster", b.cluster.Meta.ClusterID())
+	b.cfg.World.Ready(b.Node)
+	return nil
+}
+
+// trace wraps the core's dependencies with tracing, if a collector is configured.
+func (b *builder) trace(p *parts, clients *core.Config) error {
+	if b.cfg.Traces == "" {
+		return nil
 	}
-	n.logger.Info("Server startup complete", "node", n.cfg.Name, "amqp", n.clients.Addr().String(), "cluster", n.meta.ClusterID())
-	n.cfg.World.Ready(n)
+	t, err := tracing.New(tracing.Config{
+		Endpoint: b.cfg.Traces, Node: b.cfg.Name, Version: b.cfg.Version, QueueName: b.view.QueueName, Logger: b.cfg.Logger,
+	})
+	if err != nil {
+		return err
+	}
+	p.start("traces", t.Run)
+	clients.Publisher, clients.Queues = t.Publisher(clients.Publisher), t.Queues(clients.Queues)
+	clients.Committer = t.Committer(clients.Committer)
 	return nil
 }

@@ -1,11 +1,13 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	"log/slog"
 	"net"
+	"path/filepath"
 	"regexp"
 	"time"
 
@@ -17,6 +19,8 @@ import (
 	"github.com/warrenmq/warren/broker/auth/oauth2"
 	"github.com/warrenmq/warren/broker/auth/remote"
 	"github.com/warrenmq/warren/broker/connection"
+	"github.com/warrenmq/warren/broker/listener"
+	"github.com/warrenmq/warren/broker/message"
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/alarm"
@@ -26,6 +30,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/security"
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/cmd/logs"
 )
 
 // Config holds a node's settings. Name and DataDir are required. For the other fields, the zero value selects the
@@ -307,4 +312,38 @@ func (c Config) Validate() error {
 		return c.invalid("expect", "a cluster of %d nodes needs seeds; set seeds to the gossip addresses of the other nodes", c.Expect)
 	}
 	return c.Auth.Validate()
+}
+
+// Events configures the event exchange and the message interceptors.
+type Events struct {
+	VHost        string // of the event exchange; "": the default virtual host
+	AMQP10       bool   // events have the AMQP 1.0 format
+	Interceptors message.Interceptors
+}
+
+func (c *Config) eventVHost() string { return cmp.Or(c.Events.VHost, c.First.vhost().Name) }
+
+// Sockets are the socket options of client connections.
+type Sockets listener.SocketOptions
+
+// Log lets operators read and control a node's log. logs.Logs implements it.
+type Log interface {
+	// SetLevel changes the log level. It rejects an unknown name.
+	SetLevel(name string) error
+	// Reopen reopens the log file, if any, after external rotation.
+	Reopen() error
+	// Recent returns the newest lines, skipping the first `after` lines ever written and returning no more than `most`.
+	// It also returns the total number of lines written.
+	Recent(after uint64, most int) (lines []string, ever uint64)
+	// Places lists the log's destinations: file names, "<stdout>", "<syslog>" and "<exchange>".
+	Places() []string
+	// Published returns the lines for topology.LogExchange, or nil if that output is disabled.
+	Published() <-chan logs.Line
+}
+
+// spillDirectory is where in the data directory transient messages are spilled to.
+const spillDirectory = "transient"
+
+func (c *Config) path(elem ...string) string {
+	return filepath.Join(append([]string{c.DataDir}, elem...)...)
 }

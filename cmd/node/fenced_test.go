@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/cluster/membership"
 	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/cmd/node/internal/view"
 )
 
 func TestFencedDataDirectoryIsRefusedUntilTheMarkerIsDeleted(t *testing.T) {
@@ -17,14 +18,15 @@ func TestFencedDataDirectoryIsRefusedUntilTheMarkerIsDeleted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &Node{cfg: Config{DataDir: dir}, folder: folder, members: new(membership.Membership)}
-	n.conns, err = peer.NewConns(peer.ConnsConfig{Identity: peer.Identity{ServerID: "n1@1", ClusterID: n.clusterID}, Resolver: n.members})
+	b := &builder{Node: &Node{cfg: Config{DataDir: dir}}, dir: folder.Dir}
+	b.cluster.Members = new(membership.Membership)
+	b.conns, err = peer.NewConns(peer.ConnsConfig{Identity: peer.Identity{ServerID: "n1@1", ClusterID: view.New(&b.cluster).ClusterID}, Resolver: b.cluster.Members})
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.conns.Fence("a newer epoch")
+	b.conns.Fence("a newer epoch")
 	marker := filepath.Join(dir, "fenced")
-	if err := n.stopWhenFenced(t.Context()); !errors.Is(err, peer.ErrFenced) || !strings.Contains(err.Error(), marker) {
+	if err := b.stopWhenFenced(t.Context()); !errors.Is(err, peer.ErrFenced) || !strings.Contains(err.Error(), marker) {
 		t.Errorf("the node stops with %v, want the cause and the remedy", err)
 	}
 	folder.Close()

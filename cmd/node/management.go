@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/ui"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/cmd/control"
 )
 
 // Management configures the HTTP API and the management UI.
@@ -46,29 +47,46 @@ const (
 
 func (c *Config) managementTLS() tlsfiles.Files { return filesOver(c.Management.TLS, c.TLS) }
 
-func (n *Node) openManagement() (err error) {
-	m := &n.cfg.Management
-	if err := m.Front.Validate(); err != nil {
-		return err
-	}
-	n.managed, err = n.listenHTTP(m.Listen, m.TLSListen, n.cfg.managementTLS())
-	return err
-}
-
 // serveManagement serves the HTTP API and the management UI until ctx ends.
-func (n *Node) serveManagement(ctx context.Context) error {
-	front := n.cfg.Management.Front
+func (b *builder) serveManagement(ctx context.Context) error {
+	front := b.cfg.Management.Front
 	page, err := ui.New()
 	if err != nil {
 		return err
 	}
-	front.Page = n.plugins.Handler(page)
+	front.Page = b.endpoints.Plugins.Handler(page)
 	server := &http.Server{
-		Handler:           n.management.Handler(front),
+		Handler:           b.management.Handler(front),
 		MaxHeaderBytes:    managementHeaderBytes,
 		ReadHeaderTimeout: managementHeaderTime, ReadTimeout: managementReadTime,
 		WriteTimeout: managementWriteTime, IdleTimeout: managementIdleTime,
-		ErrorLog: slog.NewLogLogger(n.logger.Handler(), slog.LevelDebug), // errors from clients that do not speak HTTP
+		ErrorLog: slog.NewLogLogger(b.cfg.Logger.Handler(), slog.LevelDebug), // errors from clients that do not speak HTTP
 	}
-	return n.managed.Serve(ctx, server, managementConns, managementStopTime)
+	return b.endpoints.Management.Serve(ctx, server, managementConns, managementStopTime)
+}
+
+// login returns the login methods of the management UI.
+func (c *Config) login() (l management.Login, err error) {
+	m, auth := &c.Management, &c.Auth
+	l = management.Login{Passwords: m.Passwords, Page: m.URL}
+	for _, at := range m.SignIn {
+		provider := ""
+		for _, s := range auth.OAuth2.Servers {
+			if s.ID == at.Server {
+				provider = s.Provider
+			}
+		}
+		if at.Client, err = auth.providerClient(provider, c.Logger); err != nil {
+			return l, err
+		}
+		l.At = append(l.At, oauth2.NewSignIn(at))
+	}
+	return l, nil
+}
+
+func managementSettings(list []control.Setting) (settings []management.Setting) {
+	for _, s := range list {
+		settings = append(settings, management.Setting{Key: s.Key, Value: s.Value})
+	}
+	return settings
 }

@@ -5,17 +5,20 @@ import (
 
 	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/listener"
+	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/protocol/mqtt"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
+	"github.com/warrenmq/warren/broker/protocol/mqtt/janitor"
 )
 
 // startMQTT creates the MQTT front end. It must be started before its listeners, so that it stops after them.
-func (n *Node) startMQTT(p *parts, broker *core.Broker) (listener.Handler, error) {
-	settings := validOr(n.cfg.Protocols.MQTTSettings, mqtt.DefaultConfig())
-	server, err := mqtt.New(broker, mqtt.Cluster{Store: n.meta.MQTT(), TakeOver: n.roster.TakeOver, CertName: n.cfg.Auth.CertLogin}, settings)
+func (b *builder) startMQTT(p *parts, broker *core.Broker) (listener.Handler, error) {
+	settings := validOr(b.cfg.Protocols.MQTTSettings, mqtt.DefaultConfig())
+	server, err := mqtt.New(broker, mqtt.Cluster{Store: b.cluster.Meta.MQTT(), TakeOver: b.roster.TakeOver, CertName: b.cfg.Auth.CertLogin}, settings)
 	if err != nil {
 		return nil, err
 	}
-	n.mqtt.Store(server)
+	b.frontEnds.mqtt.Store(server)
 	p.start("MQTT", func(ctx context.Context) error {
 		<-ctx.Done()
 		server.Close()
@@ -25,7 +28,23 @@ func (n *Node) startMQTT(p *parts, broker *core.Broker) (listener.Handler, error
 }
 
 // yieldClientID serves another node's takeover of an MQTT client ID.
-func (n *Node) yieldClientID(ctx context.Context, vhost, clientID string, rank uint64) bool {
-	server := n.mqtt.Load()
+func (f *frontEnds) yieldClientID(ctx context.Context, vhost, clientID string, rank uint64) bool {
+	server := f.mqtt.Load()
 	return server == nil || server.Yield(ctx, vhost, clientID, rank)
+}
+
+func (b *builder) mqttConverter() convert.Converter {
+	settings := &b.cfg.Protocols.MQTTSettings
+	return convert.Converter{Exchange: settings.Exchange, Sparkplug: settings.Sparkplug}
+}
+
+// mqttJanitor publishes wills. The MQTT state belongs to the cluster, so it runs even on a node without MQTT clients.
+func (b *builder) mqttJanitor(broker *core.Broker) *janitor.Janitor {
+	store, publisher := b.cluster.Meta.MQTT(), janitor.Publisher{Broker: broker, Users: b.logins.Checker, Converter: b.mqttConverter()}
+	return janitor.New(janitor.Config{Store: store, Leads: store.Leads, Publish: publisher.Publish, Logger: b.cfg.Logger})
+}
+
+func (b *builder) mqttManagement() management.MQTT {
+	converter := b.mqttConverter()
+	return management.MQTT{Store: b.cluster.Meta.MQTT(), Exchange: converter.Exchange, RoutingKey: converter.RoutingKey}
 }

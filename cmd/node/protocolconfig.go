@@ -181,7 +181,9 @@ func (p *Protocols) webSocketOptions(protocol string) listener.WebSocketOptions 
 	switch protocol {
 	case plugins.STOMP:
 		web, key = &p.WebSTOMP, "web_stomp.allow_origins"
-		o = listener.WebSocketOptions{Subprotocols: []string{"v12.stomp", "v11.stomp", "v10.stomp"}, TextFrames: !web.Binary, HTTPAuth: p.STOMPSettings.UseHTTPAuth}
+		o = listener.WebSocketOptions{
+			Subprotocols: []string{"v12.stomp", "v11.stomp", "v10.stomp"}, TextFrames: !web.Binary, HTTPAuth: p.STOMPSettings.UseHTTPAuth,
+		}
 	case plugins.MQTT:
 		web, key = &p.WebMQTT, "web_mqtt.allow_origins"
 		o = listener.WebSocketOptions{Subprotocols: []string{"mqtt", "mqttv3.1"}, RequireSubprotocol: true, RejectText: true}

@@ -3,10 +3,11 @@ package node
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker/core"
-	"github.com/warrenmq/warren/broker/inprocess"
 	"github.com/warrenmq/warren/broker/listener"
+	"github.com/warrenmq/warren/broker/protocol/mqtt"
 	"github.com/warrenmq/warren/broker/protocol/stomp"
 	"github.com/warrenmq/warren/cmd/plugins"
 	"github.com/warrenmq/warren/cmd/plugins/runner"
@@ -16,16 +17,15 @@ import (
 type frontEnds struct {
 	server   *listener.Server
 	handlers map[string]listener.Handler // by plugin
-
-	inProcess *inprocess.Listener // for URIs without a host
+	mqtt     atomic.Pointer[mqtt.Server] // atomic because other nodes can call yieldClientID earlier
 }
 
 // openPlugins binds the ports of the enabled protocols. It runs after the node's other ports are bound, which have priority.
-func (n *Node) openPlugins() (err error) {
-	c, p := &n.cfg, &n.cfg.Protocols
+func (b *builder) openPlugins() (err error) {
+	c, p := &b.cfg, &b.cfg.Protocols
 	cfg := runner.Config{
 		Dir: c.DataDir, Named: p.Plugins, Configured: make(map[string]string), Required: c.requiredPlugins(), Invalid: p.invalidPlugins(),
-		Changed: n.pluginsChanged, Listen: c.World.Listen, Logger: n.logger,
+		Changed: func(running []string) { b.eventExchange.PluginsChanged(running) }, Listen: c.World.Listen, Logger: b.cfg.Logger,
 	}
 	for name, flag := range p.enablingFlags() {
 		cfg.Configured[name] = c.origin(flag).String()
@@ -35,46 +35,46 @@ func (n *Node) openPlugins() (err error) {
 		c.markClashes(ports)
 	}
 	for _, port := range ports {
-		port.Serve = func(ctx context.Context, e listener.Endpoint) error { return n.servePort(ctx, port.of, e) }
+		port.Serve = func(ctx context.Context, e listener.Endpoint) error { return b.servePort(ctx, port.of, e) }
 		cfg.Ports = append(cfg.Ports, port.Port)
 	}
-	if !p.NoManagementWebSockets && n.managed.Enabled() {
+	if !p.NoManagementWebSockets && b.endpoints.Management.Enabled() {
 		for _, m := range []struct{ plugin, path, options string }{
 			{plugins.STOMP, "/ws/stomp", plugins.WebSTOMP}, {plugins.MQTT, "/ws/mqtt", plugins.WebMQTT}, {plugins.WebAMQP, "/ws/amqp", plugins.WebAMQP},
 		} {
 			cfg.Mounts = append(cfg.Mounts, runner.Mount{Plugin: m.plugin, Path: m.path, New: func() (*listener.WebSocket, error) {
-				ws, err := n.newWebSocket(m.plugin)
+				ws, err := b.newWebSocket(m.plugin)
 				return ws, errors.Join(p.Invalid[m.options], err) // an unreadable setting may be a restriction
 			}})
 		}
 	} else {
 		cfg.Invalid[plugins.WebAMQP] = errors.New("it needs the management port; configure that listener, and leave websocket.on_management_port on")
 	}
-	if n.plugins, err = runner.Open(cfg); err == nil {
-		n.closers = append(n.closers, n.plugins)
+	if b.endpoints.Plugins, err = runner.Open(cfg); err == nil {
+		b.closers = append(b.closers, b.endpoints.Plugins)
 	}
 	return err
 }
 
 // startPlugins creates the servers of all optional protocols, because a command can enable one at any time, and serves
 // those that are enabled.
-func (n *Node) startPlugins(p *parts, broker *core.Broker, sockets *listener.Server, amqp listener.Handler) error {
-	stompConfig := validOr(n.cfg.Protocols.STOMPSettings, stomp.DefaultConfig())
-	stompConfig.ServerInfo = n.cfg.Product + "/" + n.cfg.ProductVersion
+func (b *builder) startPlugins(p *parts, broker *core.Broker, sockets *listener.Server, amqp listener.Handler) error {
+	stompConfig := validOr(b.cfg.Protocols.STOMPSettings, stomp.DefaultConfig())
+	stompConfig.ServerInfo = b.cfg.Product + "/" + b.cfg.ProductVersion
 	stompServer, err := stomp.New(broker, stompConfig)
 	if err != nil {
 		return err
 	}
-	serveMQTT, err := n.startMQTT(p, broker)
+	serveMQTT, err := b.startMQTT(p, broker)
 	if err != nil {
 		return err
 	}
-	n.frontEnds.server = sockets
-	n.frontEnds.handlers = map[string]listener.Handler{plugins.WebAMQP: amqp, plugins.STOMP: stompServer.Serve, plugins.MQTT: serveMQTT}
-	if err := n.plugins.Start(); err != nil {
+	b.frontEnds.server = sockets
+	b.frontEnds.handlers = map[string]listener.Handler{plugins.WebAMQP: amqp, plugins.STOMP: stompServer.Serve, plugins.MQTT: serveMQTT}
+	if err := b.endpoints.Plugins.Start(); err != nil {
 		return err
 	}
-	p.start("optional protocols", n.plugins.Run)
+	p.start("optional protocols", b.endpoints.Plugins.Run)
 	return nil
 }
 
@@ -86,17 +86,17 @@ func validOr[T interface{ Validate() error }](settings, defaults T) T {
 	return settings
 }
 
-func (n *Node) servePort(ctx context.Context, t transport, e listener.Endpoint) error {
+func (b *builder) servePort(ctx context.Context, t transport, e listener.Endpoint) error {
 	if t.web == nil {
-		return n.frontEnds.server.Serve(ctx, n.frontEnds.handlers[t.protocol], e)
+		return b.frontEnds.server.Serve(ctx, b.frontEnds.handlers[t.protocol], e)
 	}
-	ws, err := n.newWebSocket(t.protocol)
+	ws, err := b.newWebSocket(t.protocol)
 	if err != nil {
 		return err
 	}
 	return ws.Serve(ctx, e)
 }
 
-func (n *Node) newWebSocket(protocol string) (*listener.WebSocket, error) {
-	return n.frontEnds.server.NewWebSocket(n.frontEnds.handlers[protocol], n.cfg.Protocols.webSocketOptions(protocol))
+func (b *builder) newWebSocket(protocol string) (*listener.WebSocket, error) {
+	return b.frontEnds.server.NewWebSocket(b.frontEnds.handlers[protocol], b.cfg.Protocols.webSocketOptions(protocol))
 }

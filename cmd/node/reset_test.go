@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cmd/datadir"
+	"github.com/warrenmq/warren/cmd/node/internal/discovery"
 	"github.com/warrenmq/warren/test/ports"
 )
 
@@ -35,7 +36,7 @@ func TestANodeThatDoesNotFindTheClusterToJoinIsOnItsOwnAgain(t *testing.T) {
 	members := 0
 	cfg.StopTimeout = 3 * time.Minute
 	cfg.World = World{NoControl: true, JoinTimeout: 100 * time.Millisecond, Ready: func(n *Node) {
-		members = len(n.outline().Nodes)
+		members = len(n.Status().Nodes)
 		stop()
 	}}
 	if err := Run(ctx, cfg); err != nil || members != 1 {
@@ -50,11 +51,12 @@ func TestNodeThatRestartsDuringAJoinDoesNotFormACluster(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		n := &Node{cfg: Config{DataDir: dir, Expect: 1}, folder: f}
 		if start == 0 {
 			err = f.MarkForReset(plan)
-		} else if err = n.planDiscovery(); n.discovery.expect != 0 || n.discovery.cluster != "c" || !slices.Equal(n.discovery.kept, []datadir.Seed{plan.Through}) {
-			t.Errorf("start %d: %+v, want to join %+v", start, n.discovery, plan)
+		} else if got, err := discovery.New(nil, 1, dir, f.Dir); err != nil {
+			t.Fatal(err)
+		} else if got.Expect != 0 || got.Cluster != "c" || !slices.Equal(got.Saved, []datadir.Seed{plan.Through}) {
+			t.Errorf("start %d: %+v, want to join %+v", start, got, plan)
 		}
 		if err := errors.Join(err, f.Close()); err != nil {
 			t.Fatal(err)

@@ -2,8 +2,10 @@ package node
 
 import (
 	"cmp"
+	"errors"
 
 	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/cluster/security"
 )
 
 // filesOver returns the TLS settings of an HTTP listener. Without its own certificate, it inherits those of the AMQP
@@ -29,4 +31,26 @@ func (c *Config) metricsTLS() tlsfiles.Files {
 	amqp := c.TLS
 	amqp.ClientCerts = tlsfiles.NoClientCerts
 	return filesOver(c.MetricsFiles, amqp)
+}
+
+// clusterKeys derives the cluster's keys from the secret. Without a secret, it returns nil and requires the cluster ports to be on loopback.
+func (c *Config) clusterKeys() (keys *security.Keys, err error) {
+	own := c.PeerFiles
+	own.Logger = c.Logger
+	if c.Secret != "" {
+		keys, err = security.New(c.Secret)
+		if err == nil && own.Cert+own.Key+own.CA != "" {
+			keys, err = keys.WithFiles(own)
+		}
+		return keys, err
+	}
+	if own.Cert+own.Key+own.CA != "" {
+		return nil, errors.New("cluster certificates also require a cluster secret, which encrypts gossip; set one with --secret-file")
+	}
+	for _, addr := range []string{c.Peer, c.Gossip} {
+		if err := security.RequireLoopback(addr); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
 }

@@ -27,9 +27,7 @@ func TestAClusterBeginsWithWhatItsFirstVHostIsGiven(t *testing.T) {
 		},
 	}}
 	var c meta.Config
-	if err := n.first(&c); err != nil {
-		t.Fatal(err)
-	}
+	n.first(&c)
 	want := []topology.Command{
 		topology.DeleteVHost{Name: "/"},
 		topology.DeclareVHost{VHost: topology.VHost{Name: "prod-1", Description: "Default virtual host", DefaultQueueType: "quorum"}},

@@ -232,7 +232,8 @@ func (d *dev) start(i int) error {
 		seeds[j] = d.address(devGossip + j)
 	}
 	n.cmd = exec.Command(self, "server", "--config", "none", "--name", n.name, "--data", n.dir,
-		"--listen", d.address(devAMQP+i), "--gossip", d.address(devGossip+i), "--peer", d.address(devPeer+i), "--management", d.address(devManagement+i), "--metrics", d.address(devMetrics+i),
+		"--listen", d.address(devAMQP+i), "--gossip", d.address(devGossip+i), "--peer", d.address(devPeer+i),
+		"--management", d.address(devManagement+i), "--metrics", d.address(devMetrics+i),
 		"--seeds", strings.Join(seeds, ","), "--expect", strconv.Itoa(d.nodes))
 	n.cmd.Args = append(n.cmd.Args, d.protocolFlags(n)...)
 	n.cmd.Stdout, n.cmd.Stderr = n.output, n.output

@@ -1,0 +1,65 @@
+package node
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/warrenmq/warren/broker/mqttstate"
+	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/cmd/control"
+)
+
+// StandAlone makes this node continue without the other nodes (see meta.StandAlone), and then stops it.
+func (n *Node) StandAlone(ctx context.Context) error {
+	err := n.cluster.Meta.StandAlone(ctx)
+	if err == nil {
+		n.halt()
+	}
+	return err
+}
+
+// Forget removes another node from the cluster; see meta.Forget.
+func (n *Node) Forget(ctx context.Context, name string, force bool) error {
+	return n.cluster.Meta.Forget(ctx, name, force)
+}
+
+// Maintain drains or revives the node. It implements roster.Local.
+func (n *Node) Maintain(ctx context.Context, drained bool) error {
+	if drained {
+		return n.drainer.Drain(ctx)
+	}
+	return n.drainer.Revive(ctx)
+}
+
+// Answer responds to a management query from another node. It implements roster.Local.
+func (n *Node) Answer(ctx context.Context, question []byte) []byte {
+	return n.management.Answer(ctx, question)
+}
+
+// API returns the HTTP API with full permissions and no authentication.
+func (n *Node) API() http.Handler { return n.management.Operator() }
+
+// Replicas returns this node's queue group replicas. test/sim compares them across nodes.
+func (n *Node) Replicas() []*group.Group { return n.cluster.Host.Groups() }
+
+// MQTTState returns the node's access to the replicated MQTT state. test/sim uses it.
+func (n *Node) MQTTState() mqttstate.Store { return n.cluster.Meta.MQTT() }
+
+// Drain puts the node into maintenance mode until it is revived or restarted. It then serves no clients and leads no group.
+func (n *Node) Drain(ctx context.Context) error { return n.drainer.Drain(ctx) }
+
+// Revive takes the node out of maintenance mode.
+func (n *Node) Revive(ctx context.Context) error { return n.drainer.Revive(ctx) }
+
+// Close closes the client connection with a name, and reports whether it existed.
+func (n *Node) Close(name, reason string) bool { return n.clients.Close(name, reason) }
+
+// Channels counts the channels of a user.
+func (n *Node) Channels(user string) int { return n.clients.UserChannels(user) }
+
+// Readiness is the check behind /healthz/ready. It returns nil if clients may be sent to this node
+// and a rolling restart may go on to the next node.
+func (n *Node) Readiness() error { return n.health.Readiness() }
+
+// Status returns this node's view of the cluster, including the leader of each queue.
+func (n *Node) Status() control.Status { return n.replication.WithQueues() }

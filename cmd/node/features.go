@@ -1,0 +1,143 @@
+package node
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/listener/httpserver"
+	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/broker/observe"
+	"github.com/warrenmq/warren/cluster/roster"
+	"github.com/warrenmq/warren/cluster/usage"
+	"github.com/warrenmq/warren/cmd/node/internal/adapt"
+	"github.com/warrenmq/warren/cmd/node/internal/admin"
+	"github.com/warrenmq/warren/cmd/node/internal/clients"
+	"github.com/warrenmq/warren/cmd/node/internal/collect"
+	"github.com/warrenmq/warren/cmd/node/internal/health"
+	"github.com/warrenmq/warren/cmd/node/internal/maintenance"
+	"github.com/warrenmq/warren/cmd/node/internal/operator"
+	"github.com/warrenmq/warren/cmd/node/internal/outboxes"
+	"github.com/warrenmq/warren/cmd/node/internal/provision"
+	"github.com/warrenmq/warren/cmd/node/internal/quotas"
+	"github.com/warrenmq/warren/cmd/node/internal/reset"
+)
+
+// assembleFeatures creates the features on top of the cluster components. The HTTP API both uses them and serves some
+// of them, so they reach it through closures.
+func (b *builder) assembleFeatures(apiLogins adapt.LeasedLogins) (err error) {
+	b.quotas = quotas.New(b.cluster.Meta, usage.Config{Conn: b.conns.Conn, Others: b.view.QuotaPeers, Engines: b.cluster.Engines.All, Logger: b.cfg.Logger})
+	b.quotas.Register(b.server)
+	b.clients = clients.New(b.cfg.Name, b.cluster.Meta)
+	b.roster, err = roster.New(roster.Config{
+		Conns: b.conns, Others: b.view.Others, Limits: adapt.Limits{Meta: b.cluster.Meta},
+		Local: b.Node, Yield: b.frontEnds.yieldClientID, Logger: b.cfg.Logger,
+	})
+	if err != nil {
+		return err
+	}
+	b.roster.Register(b.server)
+	b.importer = b.newImporter()
+	b.eventExchange = outboxes.NewEventExchange(outboxes.ExchangeConfig{
+		VHost: b.cfg.eventVHost(), Outboxes: b.outboxes, Meta: b.cluster.Meta, View: b.view, Apply: b.importer.VHosts.Apply, Logger: b.cfg.Logger,
+	})
+	b.health = health.New(health.Config{
+		MaxConnections: b.cfg.MaxConnections, Expect: b.cfg.Expect, Meta: b.cluster.Meta, View: b.view,
+		Disk: b.disk, Ineligible: b.ineligible, Endpoints: b.endpoints, Clients: b.clients,
+		CaughtUp: func(ctx context.Context) bool { return b.management.CaughtUp(ctx) },
+	})
+	b.drainer = maintenance.New(maintenance.Config{
+		Meta: b.cluster.Meta, Host: b.cluster.Host, View: b.view, Ineligible: b.ineligible, Endpoints: b.endpoints, Clients: b.clients,
+		DiskStalled: b.disk.Stalled, AwaitLinksMoved: b.links.AwaitMoved, Import: b.importer.Import, Logger: b.cfg.Logger,
+	})
+	b.resetter = b.newResetter()
+	b.replication = &operator.Replication{
+		Name: b.cfg.Name, Zone: b.cfg.Zone, Version: b.cfg.Version, AMQPAddr: b.endpoints.AMQPAddr, Serving: b.health.Serving,
+		View: b.view, Meta: b.cluster.Meta, Host: b.cluster.Host, Members: b.cluster.Members, Storage: b.log, Clock: b.clock,
+		Transactions: collect.Transactions{Edge: b.edge, Engines: b.cluster.Engines}.Stats,
+	}
+	if err := b.assembleManagement(apiLogins); err != nil {
+		return err
+	}
+	b.admin = admin.New(admin.Config{
+		Name: b.cfg.Name, Settings: b.cfg.Settings, API: b.API(), Plugins: b.endpoints.Plugins, Replication: b.replication,
+		Health: b.health, Resetter: b.resetter, StandAlone: b.cluster.Meta.StandAlone, Halt: b.halt, Logger: b.cfg.Logger,
+	})
+	return nil
+}
+
+func (b *builder) newImporter() *provision.Importer {
+	i := &provision.Importer{
+		Self: b.cluster.Self.Node, DefaultVHost: b.cfg.First.vhost(), Meta: b.cluster.Meta, Logger: b.cfg.Logger,
+		ImportFile: func(ctx context.Context, name string, text []byte, again bool) error {
+			return b.management.ImportFrom(ctx, name, text, again)
+		},
+		VHosts: &provision.VHosts{
+			Definitions: b.definitions, Meta: b.cluster.Meta, QueueType: b.cfg.First.QueueType, Hashing: b.cfg.Auth.Passwords.Hashing,
+			Commands: b.cfg.NewVHosts.commands, Users: b.cfg.NewVHosts.users,
+			Audit: func(made management.Made) { b.management.Configured(made) },
+		},
+	}
+	if b.cfg.Definitions != nil {
+		i.Read = func(ctx context.Context) ([]provision.File, error) {
+			files, err := b.cfg.Definitions(ctx)
+			return provisionFiles(files), err
+		}
+	}
+	return i
+}
+
+func (b *builder) newResetter() *reset.Resetter {
+	cfg := reset.Config{
+		Name: b.cfg.Name, Seeds: b.cfg.Seeds, Dir: b.dir, Meta: b.cluster.Meta, Members: b.cluster.Members, Ineligible: b.ineligible,
+		Serving: b.health.Serving, Dial: b.cfg.World.Dial, Logger: b.cfg.Logger,
+		DefaultVHost: b.cfg.First.VHost, DefaultUsers: []string{b.cfg.First.User},
+	}
+	for _, u := range b.cfg.NewVHosts.Users {
+		cfg.DefaultUsers = append(cfg.DefaultUsers, u.Permission.User)
+	}
+	for _, p := range b.cfg.NewVHosts.Policies {
+		cfg.DefaultPolicies = append(cfg.DefaultPolicies, p.Policy.Name)
+	}
+	return reset.New(cfg)
+}
+
+// assembleManagement creates the statistics recorder and the HTTP API.
+func (b *builder) assembleManagement(logins adapt.LeasedLogins) error {
+	c, m := &b.cfg, &b.cfg.Management
+	local := operator.Local{
+		Clients: b.clients, Replication: b.replication,
+		Commands: &operator.Commands{Alarms: b.cluster.Alarms, Endpoints: b.endpoints, Ineligible: b.ineligible, EmptyCaches: b.log.EmptyCaches, Logs: c.Log},
+		Process: &operator.Process{
+			Name: c.Name, Version: c.Version, DataDir: c.DataDir, ConfigFiles: c.ConfigFiles, Started: b.started,
+			Alarms: b.cluster.Alarms, Clients: b.clients, Endpoints: b.endpoints, Ineligible: b.ineligible, Logs: c.Log,
+		},
+	}
+	b.recorder = observe.New(observe.Config{
+		Stats: &b.stats, Engines: b.cluster.Engines.All, Clients: b.clients.Broker.Load, Machine: local.Sample,
+		HasVHost: b.view.HasVHost, Global: m.GlobalSamples, Detailed: m.BasicSamples,
+	})
+	login, err := c.login()
+	if err != nil {
+		return err
+	}
+	login.Certified = b.endpoints.Management.HasCertificateFor
+	capture, cut := b.assembleCapture()
+	b.management, err = management.New(management.Config{
+		Nodes:    operator.Nodes{View: b.view, Name: c.Name, Meta: b.cluster.Meta, Roster: b.roster, MaintainSelf: b.Maintain},
+		Queues:   operator.NewQueues(b.queues(), b.view),
+		Replicas: operator.Replicas{Meta: b.cluster.Meta, Transports: b.cluster.Transports},
+		Balancer: operator.Balancer{Meta: b.cluster.Meta, Host: b.cluster.Host, View: b.view},
+		Core: core.Config{
+			Clock: b.clock.Now, Queues: b.queues(), Cleanup: b.definitions, Lease: b.cluster.Meta.Lease(),
+			Stats: &b.stats, Quotas: b.quotas.Limiter, RelaxedRedeclare: c.RelaxedRedeclare,
+		},
+		Definitions: b.importer.VHosts, Access: b.cluster.Meta, Clients: b.roster, Dialer: b.clients, Messages: b.edge, Health: b.health.Health,
+		Authenticator: logins, Penalty: httpserver.Penalize, Login: login, Restrictions: m.Restrictions, Attempts: &b.attempts,
+		Observer: b.recorder, Local: local, MQTT: b.mqttManagement(), Workers: b.links.Supervisor, Firehose: b.outboxes.Firehose,
+		Capture: capture, Cut: cut, Restore: b.restoreService(),
+		Passwords: c.Auth.Passwords, Settings: managementSettings(c.Settings), DefaultQueueType: c.First.QueueType, ReviseQueues: c.ReviseQueues,
+		ClusterTags: m.ClusterTags, NodeTags: m.NodeTags, MaxBodyBytes: m.MaxBodyBytes, SessionTimeout: m.SessionTimeout,
+		Version: c.Version, RabbitMQVersion: c.ProductVersion, ClusterName: c.ClusterName, Logger: b.cfg.Logger,
+	})
+	return err
+}

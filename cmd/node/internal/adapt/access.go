@@ -1,0 +1,92 @@
+package adapt
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"time"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/inprocess"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cluster/roster"
+)
+
+// Limits implements roster.Limits with the meta group.
+type Limits struct{ Meta *meta.Meta }
+
+func (l Limits) VHostConnections(vhost string) (limit int64, set bool) {
+	l.Meta.View(func(t *topology.Topology) { limit, set = t.Limits(vhost)[topology.MaxConnections] })
+	return limit, set && limit >= 0
+}
+
+func (l Limits) UserConnections(user string) (limit int64, set bool) {
+	limit, set = l.Meta.UserLimits(user)[meta.MaxConnections]
+	return limit, set && limit >= 0
+}
+
+// Admission implements core.Admission over the roster.
+type Admission struct {
+	Roster *roster.Roster
+	Meta   *meta.Meta
+}
+
+func (a Admission) Admit(ctx context.Context, i core.Info) (release func(), err error) {
+	return a.Roster.Admit(ctx, i.VHost, i.User)
+}
+
+func (a Admission) MaxChannels(user string) (limit int, limited bool) {
+	most, set := a.Meta.UserLimits(user)[meta.MaxChannels]
+	return int(most), set && most >= 0
+}
+
+// loginLeaseWait is how long a login waits for the metadata lease.
+const loginLeaseWait = time.Second
+
+// LeasedLogins lets a node that was paused or partitioned catch up before it checks
+// credentials. If it cannot, the login proceeds with the users that the node has, because
+// operators need to reach such a node. AMQP operations check the lease again.
+type LeasedLogins struct {
+	*auth.Checker
+	Meta   *meta.Meta
+	Logger *slog.Logger
+}
+
+// Identify logs in a user that the configuration names, such as the XMPP gateway's.
+func (l LeasedLogins) Identify(ctx context.Context, user string, peer net.Addr) (*auth.Identity, error) {
+	l.awaitLease(ctx)
+	return l.LoginConfigured(ctx, user, peer)
+}
+
+func (l LeasedLogins) Login(ctx context.Context, a auth.Attempt) (*auth.Identity, error) {
+	l.awaitLease(ctx)
+	return inprocess.Authenticator{Checker: l.Checker}.Login(ctx, a)
+}
+
+func (l LeasedLogins) Offer(a auth.Attempt) []string {
+	return inprocess.Authenticator{Checker: l.Checker}.Offer(a)
+}
+
+func (l LeasedLogins) LoginPassword(ctx context.Context, user, password string, peer net.Addr) (*auth.Identity, error) {
+	l.awaitLease(ctx)
+	return l.Checker.LoginPassword(ctx, user, password, peer)
+}
+
+func (l LeasedLogins) awaitLease(ctx context.Context) {
+	select {
+	case <-l.Meta.Ready():
+	default:
+		return // the node is starting and cannot have a lease yet
+	}
+	lease, now := l.Meta.Lease(), time.Now()
+	if lease.Covers(now) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, loginLeaseWait)
+	defer cancel()
+	if err := lease.AwaitUnlessOffline(ctx, now); err != nil {
+		l.Logger.Debug("checking a login against user data that may be out of date", "error", err)
+	}
+}

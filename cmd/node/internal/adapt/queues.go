@@ -1,0 +1,104 @@
+// Package adapt implements the interfaces of the broker packages with the components of the cluster packages.
+package adapt
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/warrenmq/warren/broker/confirm"
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/cluster/edge"
+	"github.com/warrenmq/warren/cluster/peer"
+)
+
+// Queues implements core.Queues over the edge and the definitions.
+type Queues struct {
+	Edge        *edge.Edge
+	Definitions *cluster.Definitions
+}
+
+func (q Queues) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink core.Deliveries) (core.Subscription, error) {
+	s, err := q.Edge.Subscribe(ctx, id, c, sink)
+	for tries := 0; errors.Is(err, leader.ErrDying) && tries < 100; tries++ { // outlasts the leader's pending deletion state
+		select {
+		case <-ctx.Done():
+			return nil, err
+		case <-time.After(30 * time.Millisecond):
+			s, err = q.Edge.Subscribe(ctx, id, c, sink)
+		}
+	}
+	if errors.Is(err, leader.ErrNoQueue) {
+		if _, cerr := q.Definitions.Counts(ctx, id); cerr != nil { // creates the queue in its group if it is defined
+			return nil, cerr
+		}
+		s, err = q.Edge.Subscribe(ctx, id, c, sink)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+func (q Queues) Get(ctx context.Context, id queue.ID, noAck bool) (leader.Delivery, uint64, core.Subscription, bool, error) {
+	got, held, err := q.Edge.Get(ctx, id, noAck)
+	if err != nil || held == nil {
+		return got.Delivery, got.Remaining, nil, got.OK, err
+	}
+	return got.Delivery, got.Remaining, held, got.OK, nil
+}
+
+func (q Queues) Purge(ctx context.Context, id queue.ID) (uint64, error) {
+	return q.Edge.Purge(ctx, id)
+}
+
+func (q Queues) Counts(ctx context.Context, id queue.ID) (uint64, int, error) {
+	c, err := q.Definitions.Counts(ctx, id)
+	return c.Ready, c.Consumers, err
+}
+
+func (q Queues) Delete(ctx context.Context, d topology.Queue, ifUnused, ifEmpty bool, connection string) (uint64, error) {
+	return q.Definitions.Delete(ctx, d, ifUnused, ifEmpty, connection)
+}
+
+// Committer implements core.Committer over the edge.
+type Committer struct{ Edge *edge.Edge }
+
+func (c Committer) Commit(ctx context.Context, messages []queue.Routed, settlements []core.Settlement) error {
+	tx := edge.Transaction{Messages: messages, Settlements: make([]edge.Settlement, len(settlements))}
+	for i, s := range settlements {
+		tx.Settlements[i] = edge.Settlement{Subscription: s.Subscription.(*edge.Subscription), Outcome: s.Outcome, Ranges: s.Ranges}
+	}
+	return c.Edge.Commit(ctx, tx)
+}
+
+// DeadLetterPublisher implements deadletter.Publisher over the edge.
+type DeadLetterPublisher struct{ Edge *edge.Edge }
+
+func (p DeadLetterPublisher) Publish(ctx context.Context, to []queue.ID, m *queue.Message, done func(error)) error {
+	return p.Edge.Publish(ctx, to, m, confirm.Receipt{Confirms: &deadLetterConfirm{done}})
+}
+
+// deadLetterConfirm receives the confirm of one dead-lettered message. It is used as a pointer because an edge compares
+// receivers.
+type deadLetterConfirm struct{ done func(error) }
+
+func (c *deadLetterConfirm) Confirmed(_ []uint64, err error) { c.done(err) }
+
+// GroupTransport adapts a peer.Transport to group.Transport.
+type GroupTransport struct{ *peer.Transport }
+
+func (t GroupTransport) LastIndex(id string) (uint64, time.Time) {
+	p := t.Progress(id)
+	return p.LastIndex, p.At
+}
+
+// Caller identifies the process that made a gRPC call.
+func Caller(ctx context.Context) (leader.EdgeID, bool) {
+	c, ok := peer.CallerOf(ctx)
+	return leader.EdgeID{Node: c.ServerID, Epoch: c.Epoch}, ok
+}

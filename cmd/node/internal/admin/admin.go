@@ -1,0 +1,191 @@
+// Package admin serves a node's control socket. Any process that can open the data directory has full access.
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/pprof"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/cmd/node/internal/health"
+	"github.com/warrenmq/warren/cmd/node/internal/operator"
+	"github.com/warrenmq/warren/cmd/node/internal/reset"
+)
+
+// standAloneTimeout limits how long a node searches for its peers before it continues without them.
+const standAloneTimeout = 30 * time.Second
+
+// adminBodyMax limits the request body of an admin command.
+const adminBodyMax = 4 << 10
+
+// Config holds the dependencies of a Server.
+type Config struct {
+	Name         string
+	Settings     []control.Setting
+	API, Plugins http.Handler
+	Replication  *operator.Replication
+	Health       *health.Checker
+	Resetter     *reset.Resetter
+	StandAlone   func(context.Context) error
+	Halt         func() // starts a graceful shutdown
+	Logger       *slog.Logger
+}
+
+// Server handles the requests on the control socket.
+type Server struct {
+	cfg     Config
+	resetMu sync.Mutex // held while a reset or join command is checked; taken only with TryLock
+	stopped atomic.Bool
+}
+
+// New returns a Server.
+func New(cfg Config) *Server { return &Server{cfg: cfg} }
+
+// Stopped reports whether a stop command was received. The node must then not restart.
+func (s *Server) Stopped() bool { return s.stopped.Load() }
+
+// Run serves ln until ctx ends.
+func (s *Server) Run(ctx context.Context, ln net.Listener) error {
+	server := &http.Server{Handler: s.handler(), ReadHeaderTimeout: 5 * time.Second}
+	stop := context.AfterFunc(ctx, func() { server.Close() })
+	defer stop()
+	if err := server.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
+		return err
+	}
+	return nil
+}
+
+func (s *Server) handler() http.Handler {
+	mux := http.NewServeMux()
+	s.addQueries(mux)
+	s.addCommands(mux)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.EscapedPath(), "/api/") { // mux would not preserve escaped slashes
+			s.cfg.API.ServeHTTP(w, r)
+			return
+		}
+		mux.ServeHTTP(w, r)
+	})
+}
+
+func (s *Server) addQueries(mux *http.ServeMux) {
+	get := func(path string, result func(*http.Request) any) {
+		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			if err := json.NewEncoder(w).Encode(result(r)); err != nil {
+				s.cfg.Logger.Debug("cannot send a response on the control socket", "path", path, "error", err)
+			}
+		})
+	}
+	get("/status", func(r *http.Request) any {
+		if r.URL.Query().Get("queues") == "true" {
+			return s.cfg.Replication.WithQueues()
+		}
+		return s.cfg.Replication.Outline()
+	})
+	get("/self", func(*http.Request) any {
+		return control.Self{Name: s.cfg.Name, Ready: s.cfg.Health.Serving(), PID: os.Getpid()}
+	})
+	get("/digests", func(*http.Request) any { return s.cfg.Replication.Digests() })
+	get("/settings", func(*http.Request) any { return append([]control.Setting{}, s.cfg.Settings...) })
+	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, _ *http.Request) {
+		if err := s.cfg.Health.Readiness(); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		}
+	})
+	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
+	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
+	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
+}
+
+// addCommands registers the commands that are available only on the control socket.
+func (s *Server) addCommands(mux *http.ServeMux) {
+	mux.Handle("GET /plugins", s.cfg.Plugins)
+	mux.Handle("POST /plugins", s.cfg.Plugins)
+	mux.HandleFunc("POST /stop", func(w http.ResponseWriter, _ *http.Request) {
+		s.cfg.Logger.Info("audit", "who", "local", "what", "node.stop")
+		s.stopped.Store(true)
+		s.end(w)
+	})
+	mux.HandleFunc("POST /standalone", func(w http.ResponseWriter, _ *http.Request) {
+		s.cfg.Logger.Info("audit", "who", "local", "what", "node.standalone")
+		ctx, cancel := context.WithTimeout(context.Background(), standAloneTimeout)
+		defer cancel()
+		if err := s.cfg.StandAlone(ctx); err != nil {
+			respond(w, err)
+			return
+		}
+		s.end(w)
+	})
+	mux.HandleFunc("POST /reset", s.resetHandler(func(ctx context.Context, o control.Renewal) (string, error) {
+		s.cfg.Logger.Info("audit", "who", "local", "what", "node.reset", "force", o.Force)
+		return s.cfg.Resetter.Reset(ctx, o.Force)
+	}))
+	mux.HandleFunc("POST /join", s.resetHandler(func(ctx context.Context, o control.Renewal) (string, error) {
+		s.cfg.Logger.Info("audit", "who", "local", "what", "node.join", "other", o.Other)
+		return s.cfg.Resetter.Join(ctx, o.Other)
+	}))
+}
+
+// resetHandler handles reset and join commands, one at a time, and stops the node after it accepts one.
+func (s *Server) resetHandler(do func(context.Context, control.Renewal) (notNeeded string, err error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		var command control.Renewal
+		body, err := io.ReadAll(io.LimitReader(r.Body, adminBodyMax)) // net/http notices a disconnect only after the body is read
+		if err = errors.Join(err, json.Unmarshal(body, &command)); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		if !s.resetMu.TryLock() {
+			respond(w, reset.ErrBusy)
+			return
+		}
+		notNeeded, err := do(r.Context(), command)
+		if err == nil && notNeeded == "" {
+			s.end(w) // keeps the lock, so later commands are refused
+			return
+		}
+		s.resetMu.Unlock()
+		if err != nil {
+			respond(w, err)
+		} else if err := json.NewEncoder(w).Encode(notNeeded); err != nil {
+			s.cfg.Logger.Debug("cannot send the response to an admin command", "error", err)
+		}
+	}
+}
+
+// end sends the response and then stops the node.
+func (s *Server) end(w http.ResponseWriter) {
+	w.WriteHeader(http.StatusNoContent)
+	if err := http.NewResponseController(w).Flush(); err != nil {
+		s.cfg.Logger.Debug("cannot send the response to a stop command", "error", err)
+	}
+	s.cfg.Halt()
+}
+
+// respond writes the result of an admin command.
+func respond(w http.ResponseWriter, err error) {
+	switch {
+	case err == nil:
+		w.WriteHeader(http.StatusNoContent)
+	case errors.Is(err, meta.ErrNotAlone):
+		http.Error(w, err.Error(), http.StatusConflict)
+	case errors.Is(err, reset.ErrServing):
+		http.Error(w, err.Error(), http.StatusPreconditionRequired)
+	case errors.Is(err, reset.ErrNotEmpty), errors.Is(err, reset.ErrNotAlone):
+		http.Error(w, err.Error(), http.StatusPreconditionFailed)
+	default:
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+	}
+}

@@ -1,0 +1,21 @@
+package admin
+
+import (
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+)
+
+// Without the response, the caller might send its stop command to another node.
+func TestANodeAnswersBeforeItEnds(t *testing.T) {
+	response, responded := httptest.NewRecorder(), false
+	s := New(Config{
+		Plugins: http.NotFoundHandler(), Logger: slog.New(slog.DiscardHandler),
+		Halt: func() { responded = response.Flushed && response.Code == http.StatusNoContent },
+	})
+	s.handler().ServeHTTP(response, httptest.NewRequest(http.MethodPost, "/stop", nil))
+	if !responded {
+		t.Errorf("the node stops before it has sent response %d", response.Code)
+	}
+}

@@ -1,0 +1,195 @@
+// Package endpoints holds a node's listeners, suspends and resumes those for clients, and describes them to operators.
+package endpoints
+
+import (
+	"cmp"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"strconv"
+	"strings"
+
+	"github.com/warrenmq/warren/broker/listener"
+	"github.com/warrenmq/warren/broker/listener/httpserver"
+	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/cmd/plugins/runner"
+)
+
+// Config holds the settings that the listeners use or report.
+type Config struct {
+	Name                          string // the node's name
+	Listen                        func(addr string) (net.Listener, error)
+	Sockets                       listener.SocketOptions // for AMQP clients
+	TLS                           tlsfiles.Files         // for AMQP clients
+	ManagementPrefix, MetricsPath string
+	Logger                        *slog.Logger
+}
+
+// Set holds the listeners. The node fills in the exported fields as it opens its ports.
+type Set struct {
+	Management, Metrics httpserver.Service
+	Peers               net.Listener
+	Plugins             *runner.Runner
+
+	cfg     Config
+	amqp    *listener.Suspendable
+	amqpTLS *listener.Suspendable // nil without TLS
+	tls     *tls.Config
+}
+
+// New returns a Set.
+func New(cfg Config) *Set { return &Set{cfg: cfg} }
+
+// OpenAMQP opens the comma-separated addresses for AMQP clients. One of plain and secure may be "".
+func (e *Set) OpenAMQP(plain, secure string) (err error) {
+	listen := e.cfg.Sockets.Wrap(e.cfg.Listen)
+	if secure != "" {
+		files := e.cfg.TLS
+		files.Logger = e.cfg.Logger
+		if e.tls, err = files.Config(); err == nil {
+			e.amqpTLS, err = listener.Listen(secure, listen)
+		}
+		if err != nil {
+			return fmt.Errorf("AMQP with TLS: %w", err)
+		}
+	}
+	if plain == "" {
+		e.amqp = listener.Placeholder(e.amqpTLS.Addr())
+	} else if e.amqp, err = listener.Listen(plain, listen); err != nil {
+		return fmt.Errorf("AMQP: %w", err)
+	}
+	return nil
+}
+
+// CloseAMQP closes the AMQP listeners. They are already closed if they were ever served.
+func (e *Set) CloseAMQP() {
+	if e.amqp != nil {
+		e.amqp.Close()
+	}
+	if e.amqpTLS != nil {
+		e.amqpTLS.Close()
+	}
+}
+
+// AMQPAddr returns the address that the node advertises for AMQP clients.
+func (e *Set) AMQPAddr() string { return e.amqp.Addr().String() }
+
+// AMQP returns the endpoints on which to serve AMQP.
+func (e *Set) AMQP(proxy listener.ProxyProtocol) []listener.Endpoint {
+	list := []listener.Endpoint{{Listener: e.amqp, Proxy: proxy}}
+	if e.amqpTLS != nil {
+		list = append(list, listener.Endpoint{Listener: e.amqpTLS, TLS: e.tls, Proxy: proxy})
+	}
+	return list
+}
+
+// LogStarted logs the AMQP addresses in RabbitMQ's words, which scripts wait for.
+func (e *Set) LogStarted() {
+	e.cfg.Logger.Info("started TCP listener on " + e.AMQPAddr())
+	if e.amqpTLS != nil {
+		e.cfg.Logger.Info("started TLS (SSL) listener on " + e.amqpTLS.Addr().String())
+	}
+}
+
+// Suspend stops accepting clients of all protocols.
+func (e *Set) Suspend() error {
+	err := errors.Join(e.amqp.Suspend(), e.Plugins.Suspend())
+	if e.amqpTLS != nil {
+		err = errors.Join(err, e.amqpTLS.Suspend())
+	}
+	return err
+}
+
+// Resume undoes Suspend.
+func (e *Set) Resume() error {
+	err := errors.Join(e.amqp.Resume(), e.Plugins.Resume())
+	if e.amqpTLS != nil {
+		err = errors.Join(err, e.amqpTLS.Resume())
+	}
+	return err
+}
+
+// Listeners describes the node's listeners under RabbitMQ's names.
+func (e *Set) Listeners() (list []management.Listener) {
+	add := func(protocol, addr string, files *tlsfiles.Files, sockets listener.SocketOptions) {
+		host, port, err := net.SplitHostPort(addr)
+		number, perr := strconv.Atoi(port)
+		if err != nil || perr != nil {
+			return
+		}
+		l := management.Listener{Node: e.cfg.Name, Protocol: protocol, IPAddress: host, Port: number, Options: socketOptions(protocol, number, sockets)}
+		if files != nil {
+			l.CertFile, l.CACertFile = files.Cert, files.CA
+		}
+		list = append(list, l)
+	}
+	var none listener.SocketOptions
+	add("clustering", e.Peers.Addr().String(), nil, none)
+	for _, addr := range e.amqp.Addrs() {
+		add("amqp", addr.String(), nil, e.cfg.Sockets)
+	}
+	if e.amqpTLS != nil {
+		for _, addr := range e.amqpTLS.Addrs() {
+			add("amqp/ssl", addr.String(), &e.cfg.TLS, e.cfg.Sockets)
+		}
+	}
+	for _, s := range []struct {
+		suffix string
+		*httpserver.Service
+	}{{"", &e.Management}, {"/prometheus", &e.Metrics}} {
+		if s.Plain != nil {
+			add("http"+s.suffix, s.Plain.Addr().String(), nil, none)
+		}
+		if s.Secure != nil {
+			add("https"+s.suffix, s.Secure.Addr().String(), &s.Files, none)
+		}
+	}
+	for _, l := range e.Plugins.Listeners() {
+		add(l.Protocol, l.Addr.String(), l.TLS, l.Sockets)
+	}
+	return list
+}
+
+// socketOptions returns a listener's options under RabbitMQ's names, without those that are left to the kernel.
+func socketOptions(protocol string, port int, s listener.SocketOptions) any {
+	options := map[string]any{"nodelay": true, "keepalive": true} // package net sets both on accepted sockets
+	switch {
+	case protocol == "clustering":
+		return []any{}
+	case strings.HasPrefix(protocol, "http"):
+		options = map[string]any{"port": port, "cowboy_opts": map[string]bool{"sendfile": false}} // files are served from memory
+	}
+	for name, value := range map[string]int{"backlog": s.Backlog, "sndbuf": s.SendBuffer, "recbuf": s.ReceiveBuffer} {
+		if value > 0 {
+			options[name] = value
+		}
+	}
+	return options
+}
+
+// Contexts describes the management and Prometheus listeners as RabbitMQ's web contexts.
+func (e *Set) Contexts() (list []management.Context) {
+	for _, l := range e.Listeners() {
+		c := management.Context{Node: l.Node, IP: l.IPAddress, Port: strconv.Itoa(l.Port), TLS: []any{}, Options: "[{sendfile,false}]"}
+		switch l.Protocol {
+		case "http", "https":
+			c.Description, c.Path = "RabbitMQ Management", e.cfg.ManagementPrefix+"/"
+		case "http/prometheus", "https/prometheus":
+			c.Description, c.Path = "RabbitMQ Prometheus", cmp.Or(e.cfg.MetricsPath, "/metrics")
+		default:
+			continue
+		}
+		if l.CertFile != "" {
+			files := map[string]string{"certfile": l.CertFile}
+			if l.CACertFile != "" {
+				files["cacertfile"] = l.CACertFile
+			}
+			c.TLS = files
+		}
+		list = append(list, c)
+	}
+	return list
+}

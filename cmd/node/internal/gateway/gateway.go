@@ -1,0 +1,55 @@
+// Package gateway gives the XMPP gateway the cluster state from which it decides whether this node connects.
+package gateway
+
+import (
+	"github.com/warrenmq/warren/broker/metrics"
+	"github.com/warrenmq/warren/broker/protocol/xmpp"
+	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
+	"github.com/warrenmq/warren/cmd/node/internal/view"
+)
+
+// Cluster implements xmpp.Cluster. Nodes are ranked by ServerID.
+type Cluster struct {
+	Enabled    bool
+	View       *view.View
+	Meta       *meta.Meta
+	Conns      *peer.Conns
+	Flags      *nodestate.Flags
+	Ineligible *nodestate.Ineligibility
+}
+
+// Standing compares this node with its reachable peers.
+func (c Cluster) Standing() xmpp.Standing {
+	s := xmpp.Standing{Eligible: !c.Ineligible.Is(nodestate.Maintenance | nodestate.ShuttingDown), Majority: c.Meta.Leader() != ""}
+	for _, m := range c.View.Members() {
+		if m.ID == c.View.Self().Node || !m.Alive || !c.Conns.Up(m.ID) {
+			continue
+		}
+		precedes, connected := m.ID < c.View.Self().Node, c.Flags.PeerHas(m.ID, nodestate.FlagXMPPConnected)
+		if precedes {
+			s.Rank++
+		}
+		s.PeerConnected, s.Outranked = s.PeerConnected || connected, s.Outranked || (connected && precedes)
+	}
+	return s
+}
+
+// Announce notifies the peers whether this node's gateway is connected.
+func (c Cluster) Announce(connected bool) {
+	c.Flags.XMPPConnected.Store(connected)
+	c.Flags.Announce(nil)
+}
+
+// Collect adds the gateway's metric, if the gateway is enabled.
+func (c Cluster) Collect(f *metrics.Families) {
+	if !c.Enabled {
+		return
+	}
+	connected := 0.0
+	if c.Flags.XMPPConnected.Load() {
+		connected = 1
+	}
+	f.Gauge("warren_xmpp_connected", "1 while this node's XMPP gateway is connected to the XMPP server.", connected)
+}

@@ -1,0 +1,88 @@
+// Package links runs a node's shovels and federation links.
+package links
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/amqpclient"
+	"github.com/warrenmq/warren/broker/events"
+	"github.com/warrenmq/warren/broker/federation"
+	"github.com/warrenmq/warren/broker/inprocess"
+	"github.com/warrenmq/warren/broker/metrics"
+	"github.com/warrenmq/warren/broker/shovel"
+	"github.com/warrenmq/warren/broker/worker"
+	"github.com/warrenmq/warren/broker/workerstate"
+	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/cluster/edge"
+	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cmd/node/internal/view"
+)
+
+// Config holds the settings and dependencies of the links.
+type Config struct {
+	ClusterName        string
+	PredeclaredShovels bool
+	Dial               func(ctx context.Context, addr string) (net.Conn, error)
+	Local              *inprocess.Listener // for URIs without a host
+	Meta               *meta.Meta
+	View               *view.View
+	Edge               *edge.Edge
+	Clock              *cluster.Clock
+	Events             events.Publisher
+	Logger             *slog.Logger
+}
+
+// Links holds the supervisor of the links. Metrics and admin commands can use the zero value before Open.
+type Links struct {
+	supervisor atomic.Pointer[worker.Supervisor]
+}
+
+// Open creates the supervisor, which the caller must run.
+func (l *Links) Open(cfg Config) *worker.Supervisor {
+	client := amqpclient.Config{
+		Dialer: amqpclient.DialFunc(func(ctx context.Context, _, address string) (net.Conn, error) { return cfg.Dial(ctx, address) }),
+		Local:  cfg.Local,
+	}
+	shovels := &shovel.Provider{
+		Client: client, Predeclared: cfg.PredeclaredShovels, Level: cfg.Meta.Level, Clock: cfg.Clock.Now,
+		ClusterName: func() string { return cfg.View.ClusterName(cfg.ClusterName) },
+	}
+	federated := federation.NewProvider(federation.Config{Client: client, View: cfg.Meta.View, ClusterName: cfg.ClusterName, AwaitDemand: cfg.Edge.AwaitDemand})
+	cfg.Meta.Watch(federated.Apply)
+	self := cfg.View.Self()
+	l.supervisor.Store(worker.New(worker.Config{
+		Self:      workerstate.Process{Node: self.Node, Epoch: self.Epoch},
+		Providers: map[worker.Kind]worker.Provider{worker.Shovel: shovels, worker.Federation: federated},
+		NodeName:  func(serverID string) string { return serverID[:max(0, strings.LastIndexByte(serverID, '@'))] },
+		Store:     cfg.Meta.Workers(), Definitions: cfg.Meta, Events: cfg.Events, Logger: cfg.Logger,
+	}))
+	return l.Supervisor()
+}
+
+// Supervisor returns the supervisor, or nil before Open.
+func (l *Links) Supervisor() *worker.Supervisor { return l.supervisor.Load() }
+
+// Collect adds the metrics of the links.
+func (l *Links) Collect(f *metrics.Families) {
+	if s := l.Supervisor(); s != nil {
+		s.AddMetrics(f)
+	}
+}
+
+// workerDrainWait bounds how long draining waits for shovels and federation links to leave the node.
+const workerDrainWait = 3 * time.Second
+
+// AwaitMoved lets the shovels and federation links of a drained node finish their messages. Closing their
+// local connections first would duplicate the messages in flight.
+func (l *Links) AwaitMoved(ctx context.Context) {
+	if workers := l.Supervisor(); workers != nil {
+		ctx, cancel := context.WithTimeout(ctx, workerDrainWait)
+		defer cancel()
+		workers.AwaitEmpty(ctx)
+	}
+}

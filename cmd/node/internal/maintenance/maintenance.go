@@ -1,0 +1,131 @@
+// Package maintenance drains and revives a node, and transfers its leadership when it must not lead.
+package maintenance
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cluster/tick"
+	"github.com/warrenmq/warren/cmd/node/internal/clients"
+	"github.com/warrenmq/warren/cmd/node/internal/endpoints"
+	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
+	"github.com/warrenmq/warren/cmd/node/internal/view"
+)
+
+const (
+	// maintenanceEvery is how often a drained node checks for remaining clients and leadership.
+	maintenanceEvery = time.Second
+	// transferTimeout limits how long a stopping or drained node waits for leadership transfers.
+	transferTimeout = 5 * time.Second
+)
+
+// Config holds the dependencies of a Drainer.
+type Config struct {
+	Meta            *meta.Meta
+	Host            *group.Host
+	View            *view.View
+	Ineligible      *nodestate.Ineligibility
+	Endpoints       *endpoints.Set
+	Clients         *clients.Clients
+	DiskStalled     func() bool
+	AwaitLinksMoved func(context.Context)
+	Import          func(context.Context) error // imports the configured definitions
+	Logger          *slog.Logger
+}
+
+// Drainer implements maintenance mode.
+type Drainer struct {
+	cfg           Config
+	importPending atomic.Bool // see StayInMaintenance
+}
+
+// New returns a Drainer.
+func New(cfg Config) *Drainer { return &Drainer{cfg: cfg} }
+
+// Drain puts the node into maintenance mode until it is revived or restarted. The node closes its client connections,
+// accepts no new ones, leads no group and receives no new replicas. It keeps the replicas that it has.
+func (d *Drainer) Drain(ctx context.Context) error {
+	d.cfg.Logger.Warn("this node is being put into maintenance (drain) mode")
+	if err := d.cfg.Meta.Maintain(ctx, true); err != nil {
+		return err
+	}
+	d.cfg.AwaitLinksMoved(ctx)
+	d.cfg.Ineligible.Set(nodestate.Maintenance, true)
+	err := d.cfg.Endpoints.Suspend()
+	d.withdraw(ctx)
+	d.cfg.Logger.Info("node is in maintenance mode and can be shut down or upgraded")
+	return err
+}
+
+// Revive takes the node out of maintenance.
+func (d *Drainer) Revive(ctx context.Context) error {
+	d.cfg.Logger.Info("this node is being revived from maintenance (drain) mode")
+	d.cfg.Ineligible.Set(nodestate.Maintenance, false)
+	if d.importPending.Load() { // import after queues can be placed here, but before clients connect
+		if err := d.cfg.Meta.Maintain(ctx, false); err != nil {
+			return err
+		}
+		if err := d.cfg.Import(ctx); err != nil {
+			return err
+		}
+		d.importPending.Store(false)
+	}
+	return errors.Join(d.cfg.Endpoints.Resume(), d.cfg.Meta.Maintain(ctx, false))
+}
+
+// StayInMaintenance keeps a node that was reset in the state that stop_app left it in. Its definitions are imported only
+// when it is revived, because a node with definitions is not empty and cannot join a cluster.
+func (d *Drainer) StayInMaintenance(ctx context.Context) error {
+	d.importPending.Store(true)
+	if err := d.cfg.Meta.Maintain(ctx, true); err != nil {
+		d.cfg.Logger.Warn("cannot notify the other nodes that this node is in maintenance mode", "error", err)
+	}
+	d.cfg.Ineligible.Set(nodestate.Maintenance, true)
+	return d.cfg.Endpoints.Suspend()
+}
+
+// withdraw closes all client connections and transfers all leadership.
+func (d *Drainer) withdraw(ctx context.Context) {
+	closed := 0
+	for _, c := range d.cfg.Clients.List("") {
+		if d.cfg.Clients.Close(c.Name, core.MaintenanceReason) {
+			closed++
+		}
+	}
+	if closed > 0 {
+		d.cfg.Logger.Warn("closed client connections for maintenance", "count", closed)
+	}
+	d.TransferLeadership(ctx).Report(d.cfg.Logger, slog.LevelWarn)
+}
+
+// Run keeps a drained node drained, and keeps a node with a disk alarm from leading. It must repeat, because a
+// handshake may complete late, the node may win an election, or another node's disk alarm may clear.
+func (d *Drainer) Run(ctx context.Context) error {
+	for {
+		select {
+		case <-tick.Next(maintenanceEvery):
+		case <-ctx.Done():
+			return nil
+		}
+		switch {
+		case d.cfg.Ineligible.Is(nodestate.Maintenance):
+			d.withdraw(ctx)
+		case d.cfg.Ineligible.Is(nodestate.DiskAlarm):
+			d.transferQueueGroups(ctx)
+		}
+	}
+}
+
+// transferQueueGroups transfers the leadership of queue groups during a disk alarm. The meta group may stay, because it writes
+// little.
+func (d *Drainer) transferQueueGroups(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	d.cfg.Host.HandOver(ctx) // failed transfers are retried, and publishers wait meanwhile
+}

@@ -1,0 +1,62 @@
+package maintenance
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
+)
+
+// stallCheck is how often a wait for Raft checks whether the disk has stalled.
+const stallCheck = 200 * time.Millisecond
+
+// Untransferred is the leadership that could not be transferred.
+type Untransferred struct {
+	groups int
+	meta   error
+}
+
+// TransferLeadership transfers all leadership to other nodes, if there are any. Raft does not respond while the disk is
+// stalled, so it then returns at once and leaves the work to package diskwatch.
+func (d *Drainer) TransferLeadership(ctx context.Context) Untransferred {
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	if d.cfg.DiskStalled() {
+		return Untransferred{}
+	}
+	done := make(chan Untransferred, 1)
+	go func() {
+		groups := d.cfg.Host.HandOver(ctx)
+		done <- Untransferred{groups, d.cfg.Meta.HandOver()}
+	}()
+	for check := time.Tick(stallCheck); !d.cfg.DiskStalled(); {
+		select {
+		case left := <-done:
+			return left
+		case <-check:
+		}
+	}
+	return Untransferred{}
+}
+
+// TransferFailureLevel returns the log level for leadership that could not be transferred at shutdown. It is not a warning
+// if the whole cluster is stopping.
+func (d *Drainer) TransferFailureLevel() slog.Level {
+	for _, m := range d.cfg.View.Members() {
+		if m.ID != d.cfg.View.Self().Node && m.Alive && !d.cfg.View.Announced(m.ID, nodestate.FlagShuttingDown) {
+			return slog.LevelWarn
+		}
+	}
+	return slog.LevelInfo
+}
+
+// Report logs the transfers that failed.
+func (l Untransferred) Report(logger *slog.Logger, level slog.Level) {
+	if l.groups > 0 {
+		logger.Log(context.Background(), level, "leadership of some queue groups could not be transferred to another node", "count", l.groups)
+	}
+	if l.meta != nil {
+		logger.Log(context.Background(), level, "leadership of the meta group could not be transferred to another node", "error", l.meta)
+	}
+}

@@ -1,0 +1,45 @@
+// Package nodestate tracks why a node must not lead, and the state flags that nodes announce to each other.
+package nodestate
+
+import "sync"
+
+// Reason is why this node is ineligible to lead queue groups. Several can apply at once, and
+// each is cleared independently.
+type Reason uint8
+
+// The reasons for ineligibility.
+const (
+	Maintenance Reason = 1 << iota
+	DiskAlarm
+	ShuttingDown
+	DiskStalled
+)
+
+// Ineligibility holds the reasons why this node must not lead queue groups.
+type Ineligibility struct {
+	yield   func(bool)
+	mu      sync.Mutex // also keeps the calls of yield in order
+	reasons Reason
+}
+
+// NewIneligibility returns an empty set of reasons. Every Set reports to yield whether any reason remains.
+func NewIneligibility(yield func(bool)) *Ineligibility { return &Ineligibility{yield: yield} }
+
+// Set adds or removes a reason.
+func (i *Ineligibility) Set(r Reason, applies bool) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	if applies {
+		i.reasons |= r
+	} else {
+		i.reasons &^= r
+	}
+	i.yield(i.reasons != 0)
+}
+
+// Is reports whether any of the reasons in r applies.
+func (i *Ineligibility) Is(r Reason) bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.reasons&r != 0
+}

@@ -1,0 +1,63 @@
+package operator
+
+import (
+	"context"
+
+	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/cmd/node/internal/view"
+)
+
+// Balancer implements management.Balancer. It translates between node names and ServerIDs.
+type Balancer struct {
+	Meta *meta.Meta
+	Host *group.Host
+	View *view.View
+}
+
+// SpreadLeaders lets the meta group assign the leaders.
+func (b Balancer) SpreadLeaders(ctx context.Context, loads map[uint64]management.GroupLoad) (map[uint64]string, error) {
+	byID := make(map[uint64]meta.GroupLoad, len(loads))
+	for group, load := range loads {
+		byID[group] = meta.GroupLoad{Selected: load.Selected, Leader: b.running(load.Leader).ID}
+	}
+	leaders, err := b.Meta.SpreadLeaders(ctx, byID, func(id string) bool { return b.View.Alive(id) && !b.View.CannotLead(id) })
+	for group, id := range leaders {
+		leaders[group] = security.NodeName(id)
+	}
+	return leaders, err
+}
+
+// Transfer moves the leadership of a group if this node has it.
+func (b Balancer) Transfer(group uint64, to string) {
+	if id := b.running(to).ID; id != "" {
+		b.Host.Transfer(group, id)
+	}
+}
+
+// Ineligible says why a node cannot lead.
+func (b Balancer) Ineligible(name string) string {
+	switch node := b.running(name); {
+	case node.ID == "":
+		return "down"
+	case node.Drained:
+		return "drained"
+	case b.View.HasDiskAlarm(node.ID):
+		return "disk alarm"
+	case b.View.CannotLead(node.ID):
+		return "disk stall"
+	}
+	return ""
+}
+
+// running finds the running node with a name. It returns the zero Node if there is none.
+func (b Balancer) running(name string) meta.Node {
+	for _, node := range b.Meta.Nodes() {
+		if node.Name == name && b.View.Alive(node.ID) {
+			return node
+		}
+	}
+	return meta.Node{}
+}

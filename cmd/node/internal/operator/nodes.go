@@ -1,0 +1,70 @@
+package operator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cluster/roster"
+	"github.com/warrenmq/warren/cluster/security"
+	"github.com/warrenmq/warren/cmd/node/internal/view"
+)
+
+// Nodes implements management.Nodes.
+type Nodes struct {
+	*view.View
+	Name         string
+	Meta         *meta.Meta
+	Roster       *roster.Roster
+	MaintainSelf func(ctx context.Context, drained bool) error
+}
+
+// Self is this node's name.
+func (n Nodes) Self() string { return n.Name }
+
+// Maintain drains or revives a node, which must be running.
+func (n Nodes) Maintain(ctx context.Context, name string, drained bool) error {
+	if name == n.Name {
+		return n.MaintainSelf(ctx, drained)
+	}
+	others := n.Others()
+	i := slices.IndexFunc(others, func(id string) bool { return security.NodeName(id) == name })
+	if i < 0 {
+		return fmt.Errorf("node %s is not running or is unreachable from this node", name)
+	}
+	return n.Roster.MaintainNode(ctx, others[i], drained)
+}
+
+// ForgetNode removes a node that is down.
+func (n Nodes) ForgetNode(ctx context.Context, name string, force bool) error {
+	err := n.Meta.Forget(ctx, name, force)
+	switch {
+	case errors.Is(err, meta.ErrAlive):
+		return fmt.Errorf("%w: %w", err, management.ErrRuns)
+	case errors.Is(err, meta.ErrNeeded):
+		return fmt.Errorf("%w: %w", err, management.ErrNeeded)
+	}
+	return err
+}
+
+// Groups returns the placement of the queue groups, with node names.
+func (n Nodes) Groups() (list []management.GroupPlan) {
+	for _, g := range n.Meta.Groups() {
+		plan := management.GroupPlan{ID: g.ID, Preferred: security.NodeName(g.Preferred), Chosen: g.Chosen, Size: max(g.Size, len(g.Target))}
+		for _, id := range g.Replicas {
+			plan.Replicas = append(plan.Replicas, security.NodeName(id))
+			if n.Meta.Replaced(id) {
+				plan.Replaced = append(plan.Replaced, security.NodeName(id))
+			}
+		}
+		for _, id := range g.Target {
+			plan.Target = append(plan.Target, security.NodeName(id))
+		}
+		slices.Sort(plan.Replicas)
+		list = append(list, plan)
+	}
+	return list
+}

@@ -1,0 +1,157 @@
+package provision
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/broker/management/definitions"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/meta"
+)
+
+// File is a definitions file.
+type File struct {
+	Name string
+	Text []byte
+}
+
+// Importer imports the configured definitions files once per cluster.
+type Importer struct {
+	Self         string                                // this node's ServerID
+	Read         func(context.Context) ([]File, error) // nil: nothing to import
+	ImportFile   func(ctx context.Context, name string, text []byte, again bool) error
+	DefaultVHost topology.VHost
+	VHosts       *VHosts
+	Meta         *meta.Meta
+	Logger       *slog.Logger
+}
+
+const (
+	// importWait is how long a node of a new cluster waits for the meta leader to import the definitions. All nodes
+	// start with the same files.
+	importWait = 15 * time.Second
+	// importPoll is the polling interval during that wait.
+	importPoll = 100 * time.Millisecond
+)
+
+// Import imports the configured files, unless the cluster has already imported them. An error stops the
+// node; importFiles decides which failures are errors.
+func (i *Importer) Import(ctx context.Context) error {
+	if i.Read == nil {
+		return nil
+	}
+	files, err := i.Read(ctx)
+	if err != nil {
+		return fmt.Errorf("definitions: %w", err)
+	}
+	h := sha256.New()
+	for _, f := range files {
+		fmt.Fprintln(h, len(f.Text))
+		h.Write(f.Text)
+	}
+	digest := hex.EncodeToString(h.Sum(nil))
+	i.awaitLeaderImport(ctx)
+	if i.Meta.Imported() == digest {
+		i.Logger.Info("definitions import skipped; the cluster has already imported these definitions", "files", len(files))
+		return nil
+	}
+	if files, err = Decode(files); err != nil {
+		return err
+	}
+	if err := i.ensureVHost(ctx, files); err != nil {
+		return err
+	}
+	again := i.Meta.Imported() != "" // an interrupted first import is repeated in full
+	err = importFiles(i.Logger, files, func(f File) error { return i.ImportFile(ctx, f.Name, f.Text, again) })
+	if err != nil {
+		return err
+	}
+	return i.Meta.SetImported(ctx, digest)
+}
+
+// ensureVHost creates the default virtual host if neither the cluster nor the definitions have a virtual host. RabbitMQ
+// would refuse such definitions, or have no virtual host that clients can use.
+func (i *Importer) ensureVHost(ctx context.Context, files []File) error {
+	for _, f := range files {
+		var content struct {
+			VHosts []json.RawMessage `json:"vhosts"`
+		}
+		if err := json.Unmarshal(f.Text, &content); err == nil && len(content.VHosts) > 0 { // the import reports a malformed file
+			return nil
+		}
+	}
+	has := false
+	i.Meta.View(func(t *topology.Topology) { has = len(t.VHosts()) > 0 })
+	if has {
+		return nil
+	}
+	first := topology.DeclareVHost{VHost: i.DefaultVHost}
+	if _, err := i.VHosts.Apply(ctx, first); err != nil {
+		return fmt.Errorf("create the default virtual host: %w", err)
+	}
+	i.VHosts.Audit(management.Made{Definitions: []topology.Command{first}})
+	return nil
+}
+
+// awaitLeaderImport waits while the cluster has imported nothing and another node leads.
+func (i *Importer) awaitLeaderImport(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, importWait)
+	defer cancel()
+	ticker := time.NewTicker(importPoll)
+	defer ticker.Stop()
+	for i.Meta.Imported() == "" && i.Meta.Status().Leader != i.Self {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+	}
+}
+
+// Decode converts the files to UTF-8 and checks their syntax, so that a broken file
+// stops the node before any file is imported.
+func Decode(files []File) ([]File, error) {
+	var decoded []File
+	for _, f := range files {
+		if len(f.Text) > 0 { // RabbitMQ accepts an empty file
+			var err error
+			if f.Text, err = definitions.ToUTF8(f.Text); err != nil {
+				return nil, fmt.Errorf("definitions: %s: invalid JSON: %w", f.Name, err)
+			}
+		}
+		decoded = append(decoded, f)
+	}
+	return decoded, nil
+}
+
+// importFiles imports the files in order. Entries that fail are logged and do not stop the node,
+// unless nothing was usable, or another file could grant the access that a failed entry restricts.
+func importFiles(logger *slog.Logger, files []File, importFile func(File) error) error {
+	var unusable []error
+	for _, f := range files {
+		err := importFile(f)
+		incomplete, ok := errors.AsType[*definitions.ImportError](err)
+		switch {
+		case err == nil:
+			logger.Info("definitions imported", "from", f.Name)
+		case !ok, incomplete.LostRestriction && len(files) > 1:
+			return fmt.Errorf("definitions: %s: %w", f.Name, err)
+		default:
+			logger.Error("definitions import incomplete; fix the logged entries and import the file again", "from", f.Name, "failed", incomplete.FailedCount)
+			if incomplete.Accepted == 0 {
+				unusable = append(unusable, fmt.Errorf("definitions: %s: %w", f.Name, err))
+			}
+		}
+	}
+	if len(unusable) < len(files) {
+		return nil
+	}
+	return errors.Join(unusable...)
+}

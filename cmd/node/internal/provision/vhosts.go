@@ -1,0 +1,94 @@
+// Package provision creates the definitions that a node's configuration asks for: imported files, and the defaults of
+// new virtual hosts.
+package provision
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/cluster/meta"
+)
+
+// User is a default user with its permissions in one virtual host.
+type User struct {
+	Permission auth.Permission
+	Password   string // "": no password
+	Tags       []string
+}
+
+// Account returns the user's account, with the password hashed.
+func (u User) Account(hashing string) auth.User {
+	account := auth.User{Name: u.Permission.User, Tags: u.Tags}
+	if u.Password != "" {
+		account.PasswordHash, account.HashingAlgorithm = auth.NewPasswordHash(hashing, u.Password), hashing
+	}
+	return account
+}
+
+// VHosts implements management.Definitions, and applies the defaults to new virtual hosts.
+type VHosts struct {
+	*cluster.Definitions
+	Meta      *meta.Meta
+	QueueType string
+	Hashing   string
+	Commands  func(vhost string) []topology.Command // the default limits and policies
+	Users     func(vhost string) []User
+	Audit     func(management.Made)
+}
+
+// Apply applies a command. When it returns, a new virtual host has its default limits, policies and users.
+func (v *VHosts) Apply(ctx context.Context, c topology.Command) (topology.Result, error) {
+	declare, ok := c.(topology.DeclareVHost)
+	if !ok {
+		return v.Definitions.Apply(ctx, c)
+	}
+	if declare.VHost.DefaultQueueType == "" {
+		declare.VHost.DefaultQueueType = v.QueueType
+	}
+	r, err := v.Definitions.Apply(ctx, declare)
+	if err != nil || !r.Created {
+		return r, err
+	}
+	if err := v.applyDefaults(ctx, declare.VHost.Name); err != nil {
+		return r, fmt.Errorf("virtual host %s was created, but some of its default limits, policies or users could not be applied: %w", declare.VHost.Name, err)
+	}
+	return r, nil
+}
+
+func (v *VHosts) applyDefaults(ctx context.Context, vhost string) error {
+	var errs []error
+	var made management.Made
+	for _, c := range v.Commands(vhost) {
+		if _, err := v.Definitions.Apply(ctx, c); err != nil {
+			errs = append(errs, err)
+			continue
+		}
+		made.Definitions = append(made.Definitions, c)
+	}
+	for _, u := range v.Users(vhost) {
+		errs = append(errs, v.grant(ctx, u, &made))
+	}
+	v.Audit(made)
+	return errors.Join(errs...)
+}
+
+// grant grants a user's permissions, creates the user if necessary, and records both in made.
+func (v *VHosts) grant(ctx context.Context, u User, made *management.Made) error {
+	if _, exists := v.Meta.User(u.Permission.User); !exists {
+		user := u.Account(v.Hashing)
+		if err := v.Meta.PutUser(ctx, user); err != nil {
+			return err
+		}
+		made.Users = append(made.Users, user)
+	}
+	if err := v.Meta.SetPermission(ctx, u.Permission); err != nil {
+		return err
+	}
+	made.Permissions = append(made.Permissions, u.Permission)
+	return nil
+}

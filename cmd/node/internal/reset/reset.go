@@ -1,0 +1,218 @@
+// Package reset implements RabbitMQ's reset and join_cluster. Both end in the same way: the node stops, its data
+// directory is emptied, and the same process starts it again as a new server, which is drained until start_app.
+package reset
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/membership"
+	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cmd/datadir"
+	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
+)
+
+// The reasons for refusing a command.
+var (
+	ErrServing  = errors.New("the node is not in maintenance mode")
+	ErrNotEmpty = errors.New("the node is not empty")
+	ErrNotAlone = errors.New("the node is already a member of a cluster")
+	ErrBusy     = errors.New("the node is starting, being reset, or joining a cluster")
+)
+
+// Config holds the dependencies of a Resetter.
+type Config struct {
+	Name       string
+	Seeds      []string
+	Dir        *datadir.Dir // nil if an embedding program manages the data directory
+	Meta       *meta.Meta
+	Members    *membership.Membership
+	Ineligible *nodestate.Ineligibility
+	Serving    func() bool
+	Dial       func(ctx context.Context, addr string) (net.Conn, error)
+	Logger     *slog.Logger
+
+	// The objects that the configuration creates do not count as user data.
+	DefaultVHost                  string
+	DefaultUsers, DefaultPolicies []string
+}
+
+// Resetter checks reset and join commands, and remembers an accepted one until the node has stopped.
+type Resetter struct {
+	cfg     Config
+	pending atomic.Pointer[pendingReset]
+}
+
+// pendingReset is a reset or join command that has been accepted.
+type pendingReset struct {
+	then    datadir.Plan
+	ifEmpty bool // the directory is not marked yet, because data can still be created until the node has stopped
+}
+
+// New returns a Resetter.
+func New(cfg Config) *Resetter { return &Resetter{cfg: cfg} }
+
+// Pending reports whether a command has been accepted.
+func (r *Resetter) Pending() bool { return r.pending.Load() != nil }
+
+// Reset schedules a reset, or returns why none is needed. A cluster member leaves its cluster first. With force, it
+// also deletes the data of a single node, or of a member that cannot leave.
+func (r *Resetter) Reset(ctx context.Context, force bool) (notNeeded string, err error) {
+	cutOff := force && r.cfg.Meta.Leader() == "" && len(r.cfg.Meta.Status().Voters) != 1 // a node without a majority cannot be drained
+	switch seeded := len(r.cfg.Seeds) > 0; {
+	case !cutOff && !r.cfg.Ineligible.Is(nodestate.Maintenance):
+		return "", ErrServing
+	case !cutOff && !r.cfg.Serving():
+		return "", ErrBusy
+	case r.alone() && force:
+		return "", r.Schedule(datadir.Plan{Alone: true}, false)
+	case r.alone():
+		if has := r.userData(); has != "" {
+			return "", fmt.Errorf("%w: it has %s that exist on no other node. To delete them and all messages, use force_reset", ErrNotEmpty, has)
+		}
+		return "", r.Schedule(datadir.Plan{Alone: true}, true)
+	case seeded && !force && r.userData() == "":
+		return "Nothing to do: the node has no data to delete. It remains a member of the cluster that its seeds point to", nil
+	default:
+		err := r.cfg.Meta.Leave(ctx)
+		if force && ctx.Err() == nil && (errors.Is(err, meta.ErrStays) || errors.Is(err, meta.ErrUnavailable)) {
+			r.cfg.Logger.Error("node reset without leaving its cluster; data stored only on this node is lost. Run forget_cluster_node on another node. "+
+				"If the remaining nodes have no majority, run force_standalone_khepri_boot on one of them", "reason", err)
+		} else if errors.Is(err, meta.ErrParting) {
+			return "", fmt.Errorf("the reset is incomplete: nothing was deleted, and no queue depends on this node. "+
+				"Repeat the reset, or empty the data directory if the node does not start. "+
+				"If the remaining nodes have no majority, run force_standalone_khepri_boot on one of them. Cause: %w", err)
+		} else if err != nil {
+			return "", fmt.Errorf("the node could not leave its cluster, and nothing was deleted: %w", err)
+		}
+		return "", r.Schedule(datadir.Plan{Alone: !seeded}, false)
+	}
+}
+
+// Join schedules an empty single node to join the cluster of another node, or returns why that is not needed.
+func (r *Resetter) Join(ctx context.Context, other string) (notNeeded string, err error) {
+	if !r.cfg.Ineligible.Is(nodestate.Maintenance) {
+		return "", ErrServing
+	}
+	found, err := r.cfg.Members.Probe(ctx, other[strings.LastIndexByte(other, '@')+1:])
+	own := err == nil && found.ClusterID == r.cfg.Meta.ClusterID()
+	switch {
+	case !r.cfg.Serving():
+		return "", ErrBusy
+	case own && r.alone():
+		return "", fmt.Errorf("%s is this node, which cannot be clustered with itself", other)
+	case own:
+		return "The node is already a member of this cluster", nil
+	case !r.alone():
+		return "", fmt.Errorf("%w that does not include %s; run reset to leave that cluster first", ErrNotAlone, other)
+	case err == nil:
+		err = r.checkJoinable(ctx, found)
+	}
+	if err != nil {
+		return "", fmt.Errorf("cannot join %s (nothing was changed): %w", other, err)
+	}
+	if has := r.userData(); has != "" {
+		return "", fmt.Errorf("%w: it has %s, which would be lost. To delete them and all messages, use force_reset", ErrNotEmpty, has)
+	}
+	return "", r.Schedule(datadir.Plan{Cluster: found.ClusterID, Through: datadir.Seed{Address: found.Seed, Node: found.Name}}, true)
+}
+
+// checkJoinable checks that this node can join a cluster that gossip has reached.
+func (r *Resetter) checkJoinable(ctx context.Context, found membership.Sight) (err error) {
+	if found.ClusterID == "" {
+		return errors.New("that node does not belong to a cluster yet")
+	}
+	if slices.ContainsFunc(found.Members, func(m membership.Member) bool { return m.Name == r.cfg.Name }) {
+		return fmt.Errorf("a node named %s is already running in that cluster", r.cfg.Name)
+	}
+	for _, m := range found.Members {
+		if err = r.reach(ctx, m.PeerAddr); err == nil {
+			return nil
+		}
+	}
+	return fmt.Errorf("its gossip port responds, but no node of its cluster is reachable on the peer port: %w", err)
+}
+
+// reachTimeout limits the test connection to a peer port before a join.
+const reachTimeout = 3 * time.Second
+
+func (r *Resetter) reach(ctx context.Context, addr string) error {
+	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+	defer cancel()
+	conn, err := r.cfg.Dial(ctx, addr)
+	if err != nil {
+		return err
+	}
+	return conn.Close()
+}
+
+// alone reports whether the cluster has no other node. It also checks the Raft configuration, because the log is not
+// applied without a majority.
+func (r *Resetter) alone() bool {
+	s := r.cfg.Meta.Status()
+	return len(r.cfg.Meta.Nodes()) <= 1 && len(s.Voters)+len(s.NonVoters) <= 1
+}
+
+// userData lists the kinds of objects that the cluster has beyond those of a first start, or returns "".
+func (r *Resetter) userData() string {
+	var kinds []string
+	note := func(kind string, has bool) {
+		if has && !slices.Contains(kinds, kind) {
+			kinds = append(kinds, kind)
+		}
+	}
+	for _, u := range r.cfg.Meta.Users() {
+		note("users", !slices.Contains(r.cfg.DefaultUsers, u.Name))
+	}
+	r.cfg.Meta.View(func(t *topology.Topology) {
+		note("queues", t.QueueCount() > 0)
+		note("parameters", len(t.Parameters()) > 0)
+		for _, vhost := range t.VHosts() {
+			note("virtual hosts", vhost != r.cfg.DefaultVHost)
+			note("exchanges", slices.ContainsFunc(t.Exchanges(vhost), func(x *topology.Exchange) bool {
+				return x.Name != "" && !strings.HasPrefix(x.Name, "amq.")
+			}))
+			note("bindings", len(t.Bindings(vhost)) > 0)
+			note("policies", len(t.Policies(vhost, false)) > 0)
+			for _, p := range t.Policies(vhost, true) {
+				note("policies", !slices.Contains(r.cfg.DefaultPolicies, p.Name))
+			}
+		}
+	})
+	return strings.Join(kinds, ", ")
+}
+
+// Schedule makes the node restart with an empty data directory after it has stopped.
+func (r *Resetter) Schedule(then datadir.Plan, ifEmpty bool) error {
+	if r.cfg.Dir == nil {
+		return errors.New("the data directory is managed by the program that embeds this node")
+	}
+	if !ifEmpty {
+		if err := r.cfg.Dir.MarkForReset(then); err != nil {
+			return err
+		}
+	}
+	r.pending.Store(&pendingReset{then, ifEmpty})
+	return nil
+}
+
+// Finish runs after the node has stopped, while it still holds the lock on its data directory.
+func (r *Resetter) Finish() error {
+	p := r.pending.Load()
+	switch {
+	case p == nil || !p.ifEmpty:
+		return nil
+	case r.userData() != "" || !r.alone(), !r.cfg.Serving() && r.cfg.Meta.ClusterID() != "": // the second case: a join succeeded after its timeout
+		r.cfg.Logger.Warn("reset or join canceled and data kept, because definitions or cluster membership changed while the node was stopping")
+		return nil
+	}
+	return r.cfg.Dir.MarkForReset(p.then)
+}

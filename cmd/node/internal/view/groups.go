@@ -1,0 +1,123 @@
+package view
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/cluster/group"
+)
+
+// ReplicaTimeout is how long a replica may take to respond before it counts as down.
+const ReplicaTimeout = time.Second
+
+// Replicas returns the ServerIDs of a group's replicas.
+func (v *View) Replicas(id uint64) []string {
+	g, _ := v.c.Meta.Group(id)
+	return g.Replicas
+}
+
+// RecoveryEpoch describes the latest forced recovery of a group.
+func (v *View) RecoveryEpoch(id uint64) group.Life {
+	g, _ := v.c.Meta.Group(id)
+	return group.Life{Number: g.Life, Heir: g.Heir, Empty: g.Empty}
+}
+
+// CanRebuild reports whether the other replicas of a group are healthy enough to rebuild the local one.
+func (v *View) CanRebuild(id uint64) bool {
+	return v.c.Host.Spares(id, v.Alive)
+}
+
+// LeaderHere returns a group's leader as the local replica knows it. If hosted is false, the caller must query other
+// nodes. That includes a replica that was removed from the group or has not joined it yet, because no leader contacts
+// it.
+func (v *View) LeaderHere(id uint64) (serverID string, hosted bool) {
+	g, _ := v.c.Meta.Group(id)
+	if !g.Hosts(v.c.Self.Node) {
+		return "", false
+	}
+	serverID, hosted = v.c.Host.Leader(id)
+	return serverID, hosted && (serverID != "" || slices.Contains(g.Replicas, v.c.Self.Node))
+}
+
+// Preferred returns the preferred leader of a group, or "" while that node is ineligible.
+func (v *View) Preferred(group uint64) string {
+	g, _ := v.c.Meta.Group(group)
+	if _, known := v.c.Meta.Node(g.Preferred); !known || v.CannotLead(g.Preferred) {
+		return ""
+	}
+	return g.Preferred
+}
+
+// StoredAt returns the presumed leader of a queue and the nodes that store its messages.
+func (v *View) StoredAt(id queue.ID) (leader string, replicas []string, ok bool) {
+	var group uint64
+	v.c.Meta.View(func(t *topology.Topology) {
+		if q := t.QueueByID(id); q != nil {
+			group, leader, ok = q.Group, q.Home, true
+		}
+	})
+	if !ok || group == cluster.TransientGroup {
+		return leader, nil, ok
+	}
+	g, _ := v.c.Meta.Group(group)
+	return v.leaderOf(group), g.Replicas, true
+}
+
+// leaderOf returns the presumed leader of a group. Without a local replica it assumes the preferred leader, which is
+// almost always right, unless that node is known to be ineligible.
+func (v *View) leaderOf(group uint64) string {
+	if id, hosted := v.LeaderHere(group); hosted {
+		return id
+	}
+	return v.Preferred(group)
+}
+
+// AnyLedGroup returns a queue group that has a leader, preferably this node.
+func (v *View) AnyLedGroup() (uint64, bool) {
+	if led := v.c.Engines.Led(); len(led) > 0 {
+		return led[0], true
+	}
+	for _, g := range v.c.Meta.Groups() {
+		if leader, hosted := v.LeaderHere(g.ID); !hosted || leader != "" {
+			return g.ID, true
+		}
+	}
+	return 0, false
+}
+
+// RemoteLeaders finds the leaders of the groups that have no replica on this node, by querying their replicas.
+// It omits a group if no replica claims to lead it within ReplicaTimeout.
+func (v *View) RemoteLeaders() map[uint64]string {
+	var (
+		queries sync.WaitGroup
+		mu      sync.Mutex
+		leaders = make(map[uint64]string)
+	)
+	for _, g := range v.c.Meta.Groups() {
+		if _, hosted := v.LeaderHere(g.ID); hosted {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), ReplicaTimeout)
+		defer cancel()
+		for _, id := range g.Replicas {
+			if id == v.c.Self.Node || !v.Alive(id) {
+				continue
+			}
+			queries.Go(func() {
+				if r, err := v.c.Transports.Replica(ctx, id, g.ID); err == nil && r.State == "leader" {
+					cancel() // an unresponsive follower must not delay the result
+					mu.Lock()
+					defer mu.Unlock()
+					leaders[g.ID] = id
+				}
+			})
+		}
+	}
+	queries.Wait()
+	return leaders
+}

@@ -1,0 +1,35 @@
+package view
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// leaderCacheTime is how long a result of RemoteLeaders is reused at least.
+const leaderCacheTime = 100 * time.Millisecond
+
+// LeaderCache finds the leader of any group. A listing asks once per queue, so it reuses remote results.
+type LeaderCache struct {
+	View   *View
+	latest atomic.Pointer[cachedLeaders]
+}
+
+type cachedLeaders struct {
+	remote  map[uint64]string
+	expires time.Time
+}
+
+// Leader returns the ServerID of a group's leader, or "" if it has none.
+func (c *LeaderCache) Leader(group uint64) string {
+	if id, hosted := c.View.LeaderHere(group); hosted {
+		return id
+	}
+	cached := c.latest.Load()
+	if began := time.Now(); cached == nil || began.After(cached.expires) {
+		cached = &cachedLeaders{remote: c.View.RemoteLeaders()}
+		// A refresh that waited for unresponsive nodes is kept longer, or it would dominate a long listing.
+		cached.expires = time.Now().Add(max(leaderCacheTime, 2*time.Since(began)))
+		c.latest.Store(cached)
+	}
+	return cached.remote[group]
+}

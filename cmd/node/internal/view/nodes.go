@@ -1,0 +1,107 @@
+package view
+
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/cluster/alarm"
+	"github.com/warrenmq/warren/cluster/membership"
+	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
+)
+
+// Self identifies this node's process.
+func (v *View) Self() leader.EdgeID { return v.c.Self }
+
+// Members returns the nodes known to gossip.
+func (v *View) Members() []membership.Member { return v.c.Members.Members() }
+
+// Alive reports whether gossip considers a node alive.
+func (v *View) Alive(serverID string) bool {
+	m, ok := v.c.Members.Member(serverID)
+	return ok && m.Alive
+}
+
+// Names returns the sorted names of all nodes. A node that returned with an empty disk appears once.
+func (v *View) Names() (names []string) {
+	for _, m := range v.c.Meta.Nodes() {
+		names = append(names, m.Name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// Others returns the ServerIDs of the other running nodes.
+func (v *View) Others() []string { return v.withoutSelf(v.c.Liveness.Edges()) }
+
+// QuotaPeers lists the other nodes that may be admitting messages. Gossip alone is not enough: after a partition,
+// a node confirms messages for several seconds before gossip finds it again.
+func (v *View) QuotaPeers() []string { return v.withoutSelf(v.c.Liveness.Holders()) }
+
+func (v *View) withoutSelf(edges []leader.EdgeID) (ids []string) {
+	for _, e := range edges {
+		if e != v.c.Self {
+			ids = append(ids, e.Node)
+		}
+	}
+	return ids
+}
+
+// Peers returns the processes known to gossip.
+func (v *View) Peers() []cluster.Peer {
+	members := v.c.Members.Members()
+	list := make([]cluster.Peer, len(members))
+	for i, m := range members {
+		list[i] = cluster.Peer{ID: leader.EdgeID{Node: m.ID, Epoch: m.Epoch}, Alive: m.Alive}
+	}
+	return list
+}
+
+// RegisteredPeers returns the processes known to the meta group.
+func (v *View) RegisteredPeers() (peers []cluster.Peer) {
+	for _, node := range v.c.Meta.Nodes() {
+		peers = append(peers, cluster.Peer{ID: leader.EdgeID{Node: node.ID, Epoch: node.Epoch}, Alive: !node.Ended})
+	}
+	return peers
+}
+
+// MetaMembers returns the gossip members in the form that the meta group needs.
+func (v *View) MetaMembers() []meta.Member {
+	members := v.c.Members.Members()
+	list := make([]meta.Member, len(members))
+	for i, m := range members {
+		list[i] = meta.Member{ID: m.ID, Name: m.Name, Epoch: m.Epoch, Alive: m.Alive,
+			Ended: v.c.Liveness.Ended(leader.EdgeID{Node: m.ID, Epoch: m.Epoch})}
+	}
+	return list
+}
+
+// HomeAlive reports whether a process with transient queues counts as running. It does until it is known to have exited
+// and its queues are no longer defined.
+func (v *View) HomeAlive(home leader.EdgeID) (alive bool) {
+	if !v.c.Liveness.Gone(home) {
+		return true
+	}
+	v.c.Meta.View(func(t *topology.Topology) {
+		for _, q := range t.QueuesAt(home.Node) {
+			alive = alive || q.HomeEpoch == home.Epoch
+		}
+	})
+	return alive
+}
+
+// CannotLead reports whether a node is known to be ineligible for leadership.
+func (v *View) CannotLead(serverID string) bool {
+	node, _ := v.c.Meta.Node(serverID)
+	return node.Drained || v.HasDiskAlarm(serverID) || v.c.Flags.PeerHas(serverID, nodestate.FlagDiskStalled|nodestate.FlagDiskRecovering)
+}
+
+// HasDiskAlarm reports whether a node is known to have a disk alarm.
+func (v *View) HasDiskAlarm(serverID string) bool { return v.c.Alarms.Short(serverID)&alarm.Disk != 0 }
+
+// Announced reports whether a peer has announced one of the flags of package nodestate.
+func (v *View) Announced(serverID string, flags uint32) bool {
+	return v.c.Flags.PeerHas(serverID, flags)
+}

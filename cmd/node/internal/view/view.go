@@ -1,0 +1,75 @@
+// Package view answers read-only queries about nodes, queue groups and definitions from a node's local state.
+package view
+
+import (
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/cluster/alarm"
+	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/cluster/membership"
+	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cluster/peer"
+	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
+)
+
+// Components are the cluster components of a node. They call each other through a View, so they are filled in one by
+// one after the View is created, and before any of them runs.
+type Components struct {
+	Self       leader.EdgeID
+	Members    *membership.Membership
+	Transports *peer.Transports
+	Flags      *nodestate.Flags
+	Alarms     *alarm.Alarms
+	Meta       *meta.Meta
+	Liveness   *cluster.Liveness
+	Engines    *cluster.Engines
+	Host       *group.Host
+}
+
+// View is a node's view of its cluster.
+type View struct{ c *Components }
+
+// New returns a View of c.
+func New(c *Components) *View { return &View{c} }
+
+// ClusterID is "" until the node belongs to a cluster.
+func (v *View) ClusterID() string {
+	if v.c.Meta == nil {
+		return ""
+	}
+	return v.c.Meta.ClusterID()
+}
+
+// ClusterName returns the name that an operator has set at runtime, or else the configured one.
+func (v *View) ClusterName(configured string) (name string) {
+	v.c.Meta.View(func(t *topology.Topology) { name = t.ClusterName(configured) })
+	return name
+}
+
+// HasVHost reports whether a virtual host exists.
+func (v *View) HasVHost(name string) (ok bool) {
+	v.c.Meta.View(func(t *topology.Topology) { ok = t.VHost(name) != nil })
+	return ok
+}
+
+// QueueName returns the name of a queue.
+func (v *View) QueueName(id queue.ID) (name string, ok bool) {
+	v.c.Meta.View(func(t *topology.Topology) {
+		if q := t.QueueByID(id); q != nil {
+			name, ok = q.Name, true
+		}
+	})
+	return name, ok
+}
+
+// QueuesIn returns the queues that are defined in a group.
+func (v *View) QueuesIn(id uint64) (queues []queue.ID) {
+	v.c.Meta.View(func(t *topology.Topology) {
+		for _, q := range t.QueuesIn(id) {
+			queues = append(queues, q.ID)
+		}
+	})
+	return queues
+}

@@ -1,0 +1,115 @@
+package node
+
+import (
+	"errors"
+
+	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/listener"
+	"github.com/warrenmq/warren/broker/protocol/amqp091"
+	"github.com/warrenmq/warren/broker/protocol/amqp10"
+	"github.com/warrenmq/warren/broker/stats"
+	"github.com/warrenmq/warren/cluster/alarm"
+)
+
+// spareFiles is the number of file descriptors reserved for the log, cluster connections, snapshots and HTTP.
+const spareFiles = 4096
+
+// withinFiles lowers the connection limits to fit the open file limit, which is 0 if unknown. If the log could not open
+// its next segment, the node would stop.
+func (c Config) withinFiles(most uint64) Config {
+	if most == 0 {
+		return c
+	}
+	clients := most - min(most/2, spareFiles)
+	handshakes := min(uint64(c.Auth.MaxHandshakes), clients/4)
+	connections := min(uint64(c.MaxConnections), clients-handshakes)
+	if connections < uint64(c.MaxConnections) {
+		c.Logger.Warn("connection limit lowered because the open file limit is too low; raise it with ulimit -n or LimitNOFILE",
+			"open_file_limit", most, "max_connections", connections, "configured_max_connections", c.MaxConnections)
+	}
+	c.Auth.MaxHandshakes, c.MaxConnections = int(handshakes), int(connections)
+	return c
+}
+
+// resources returns the source of memory and disk measurements. Config.MemoryTotal overrides the measured total.
+func (c *Config) resources() alarm.Resources {
+	r := c.World.Resources(c.DataDir, c.path("log"), c.path(spillDirectory))
+	if m, ok := r.(*alarm.Machine); ok {
+		m.Total = c.MemoryTotal
+	}
+	return r
+}
+
+// assumedMemory sizes the buffers of a node that cannot measure its memory.
+const assumedMemory = 4 << 30
+
+// usableMemory is how much memory the node may use. The alarms log a warning if it cannot be measured.
+func (c *Config) usableMemory() uint64 {
+	if _, total, err := c.resources().Memory(); err == nil {
+		return total
+	}
+	return assumedMemory
+}
+
+// partialMessageLimits returns the memory limits for partially received messages and open transactions, per connection and
+// in total. RabbitMQ has no such limit, so the defaults must be high enough for applications that publish on many channels
+// at once.
+func (c *Config) partialMessageLimits() (one, all uint64) {
+	total := c.usableMemory()
+	if one = c.UnfinishedBytes; one == 0 {
+		one = max(min(total/32, 256<<20), 4*c.MaxMessageBytes)
+	}
+	if all = c.UnfinishedTotal; all == 0 {
+		all = total / 4
+	}
+	one = max(one, c.MaxMessageBytes)
+	return one, max(all, one)
+}
+
+// transientBytes returns the memory limit for the messages of transient queues.
+func (c *Config) transientBytes() uint64 {
+	if c.TransientBytes > 0 {
+		return c.TransientBytes
+	}
+	return min(c.usableMemory()/8, 64<<20)
+}
+
+// coreLimits returns the settings of the core, without its dependencies.
+func (c *Config) coreLimits() core.Config {
+	cfg := core.Config{
+		Node: c.Name, PublishTimeout: c.PublishTimeout, ConsumerTimeout: c.ConsumerTimeout,
+		MaxConnections: c.MaxConnections, MaxChannels: c.MaxChannels, MaxConsumers: c.MaxConsumers,
+		MaxMessageBytes: c.MaxMessageBytes, MaxPropertyBytes: c.amqp091().MaxPropertyBytes(),
+		DeliveryWindow: c.DeliveryWindow, DeliveryBudget: c.DeliveryBudget,
+		RelaxedRedeclare: c.RelaxedRedeclare, ReviseQueues: c.ReviseQueues,
+	}
+	cfg.AssemblyBytes, cfg.AssemblyTotal = c.partialMessageLimits()
+	return cfg
+}
+
+func (c *Config) listenerConfig(s *stats.Node) listener.Config {
+	return listener.Config{
+		HandshakeTimeout: c.HandshakeTimeout, TLSTimeout: c.TLSTimeout, MaxConnections: c.MaxConnections,
+		MaxHandshakes: c.Auth.MaxHandshakes, MaxHandshakesPerAddress: c.Auth.MaxHandshakesPerAddress, Stats: s, Logger: c.Logger,
+	}
+}
+
+func (c *Config) amqp091() amqp091.Config {
+	return amqp091.Config{
+		Product: c.Product, Version: c.ProductVersion, ClusterName: c.ClusterName, Information: "Warren " + c.Version,
+		ChannelMax: c.ChannelMax, FrameMax: c.FrameMax, InitialFrameMax: c.InitialFrameMax, Heartbeat: c.Heartbeat, Prefetch: c.Prefetch,
+	}
+}
+
+func (c *Config) amqp10() amqp10.Config {
+	return amqp10.Config{
+		Product: c.Product, Version: c.ProductVersion, ClusterName: c.ClusterName, Information: "Warren " + c.Version,
+		DefaultVHost: c.First.VHost, FrameMax: c.FrameMax, InitialFrameMax: c.InitialFrameMax, Heartbeat: c.Heartbeat,
+		MaxSessions: c.MaxSessions, MaxLinks: c.MaxLinks, ForbidAddressV1: c.ForbidAddressV1, MaxQueues: c.ClusterLimits.Queues,
+	}
+}
+
+// validateClientLimits runs the checks of the packages that serve clients.
+func (c *Config) validateClientLimits() error {
+	return errors.Join(c.amqp091().Validate(), c.amqp10().Validate(), c.coreLimits().ValidateLimits(), c.listenerConfig(new(stats.Node)).Validate())
+}

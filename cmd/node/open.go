@@ -1,0 +1,147 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"net"
+
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/listener"
+	"github.com/warrenmq/warren/broker/listener/httpserver"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/tlsfiles"
+	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/cluster/meta"
+	"github.com/warrenmq/warren/cmd/datadir"
+	"github.com/warrenmq/warren/cmd/node/internal/discovery"
+	"github.com/warrenmq/warren/cmd/node/internal/endpoints"
+	"github.com/warrenmq/warren/cmd/node/internal/view"
+	"github.com/warrenmq/warren/cmd/process"
+)
+
+// open acquires the data directory, ports and other resources that can be misconfigured, and creates the components.
+func (b *builder) open() (err error) {
+	b.view = view.New(&b.cluster)
+	b.endpoints = endpoints.New(endpoints.Config{
+		Name: b.cfg.Name, Listen: b.cfg.World.Listen, Sockets: listener.SocketOptions(b.cfg.Sockets), TLS: b.cfg.TLS,
+		ManagementPrefix: b.cfg.Management.Front.Prefix, MetricsPath: b.cfg.MetricsPath, Logger: b.cfg.Logger,
+	})
+	keys, err := b.cfg.clusterKeys()
+	if err != nil {
+		return err
+	}
+	identity, err := b.cfg.World.Identity(b.cfg.DataDir, b.cfg.Name)
+	if err != nil {
+		return err
+	}
+	b.closers = append(b.closers, identity)
+	if f, ok := identity.(*Folder); ok {
+		b.dir = f.Dir
+	}
+	if b.discovery, err = discovery.New(b.cfg.Seeds, b.cfg.Expect, b.cfg.DataDir, b.dir); err != nil {
+		return err
+	}
+	if b.cfg.PIDFile != "" { // only after locking the directory, or the file could belong to a running node
+		if f, err := process.WritePID(b.cfg.PIDFile); err != nil {
+			b.cfg.Logger.Warn("cannot write the PID file", "error", err)
+		} else {
+			b.closers = append(b.closers, f)
+		}
+	}
+	b.cluster.Self = leader.EdgeID{Node: b.cfg.Name + "@" + identity.Incarnation(), Epoch: identity.Epoch()}
+	if err := b.openPorts(); err != nil {
+		return err
+	}
+	if err := b.openDisk(); err != nil {
+		return err
+	}
+	return b.assemble(keys, identity.Incarnation())
+}
+
+func (b *builder) openPorts() (err error) {
+	w, plain := b.cfg.World, b.cfg.Listen
+	if plain == Nowhere {
+		plain = ""
+	}
+	if err := b.endpoints.OpenAMQP(plain, b.cfg.TLSListen); err != nil {
+		return err
+	}
+	if err = b.openManagement(); err != nil {
+		return fmt.Errorf("management: %w", err)
+	}
+	if b.endpoints.Metrics, err = b.listenHTTP(b.cfg.Metrics, b.cfg.MetricsTLS, b.cfg.metricsTLS()); err != nil {
+		return fmt.Errorf("metrics: %w", err)
+	}
+	if b.endpoints.Peers, err = w.Listen(b.cfg.Peer); err != nil {
+		return fmt.Errorf("cluster: %w", err)
+	}
+	b.closers = append(b.closers, b.endpoints.Peers)
+	if w.Gossip == nil { // gossip binds its port later, so detect a conflict now
+		probe, err := w.Listen(b.cfg.Gossip)
+		if err != nil {
+			return fmt.Errorf("gossip: %w", err)
+		}
+		probe.Close()
+	}
+	return b.openPlugins()
+}
+
+// listenHTTP opens the listeners of an HTTP service, and closes them when the node stops.
+func (b *builder) listenHTTP(plain, secure string, files tlsfiles.Files) (httpserver.Service, error) {
+	files.Logger = b.cfg.Logger
+	s, err := httpserver.Listen(b.cfg.World.Listen, plain, secure, files)
+	b.closers = append(b.closers, &s)
+	return s, err
+}
+
+func (b *builder) openManagement() (err error) {
+	m := &b.cfg.Management
+	if err := m.Front.Validate(); err != nil {
+		return err
+	}
+	b.endpoints.Management, err = b.listenHTTP(m.Listen, m.TLSListen, b.cfg.managementTLS())
+	return err
+}
+
+// openDisk opens the shared log, the meta group's stores and the Raft hard state.
+func (b *builder) openDisk() (err error) {
+	w := b.cfg.World
+	if b.log, err = log.Open(w.FS, b.cfg.path("log"), log.Config{
+		SegmentBytes: w.Segments, CacheBytes: b.cfg.CacheBytes, StallTimeout: b.cfg.StallTimeout, ScrubBytes: b.cfg.ScrubRate,
+		Thin: queue.Thin, Logger: b.cfg.Logger, Spare: b.view.CanRebuild, RepairRecords: true,
+		// A replica whose log is unreadable neither serves nor votes until the other replicas have rebuilt it.
+		OnCorrupt: func(id uint64, cause error) { b.cluster.Host.Corrupt(id, cause) },
+	}); err != nil {
+		return err
+	}
+	b.closers = append(b.closers, b.log)
+	b.stores = datadir.Stores{
+		Path: b.cfg.DataDir, ServerID: b.cluster.Self.Node, Log: b.log, Logger: b.cfg.Logger, OpenMeta: w.MetaStores, OpenSnapshots: w.Snapshots,
+		OpenHardState: func(path string) (datadir.HardState, error) { return w.Stable(path, b.cfg.StallTimeout) },
+	}
+	b.closers = append(b.closers, &b.stores)
+	return b.stores.Open()
+}
+
+// withRecoveryAdvice adds the remedy to an error about corruption that stops the node. In most cases the next start
+// repairs it.
+func (n *Node) withRecoveryAdvice(err error) error {
+	if !errors.Is(err, meta.ErrCorrupt) && !errors.Is(err, log.ErrCorrupt) {
+		return err
+	}
+	return fmt.Errorf("data directory %s is corrupt. Restart the node to resynchronize it from the other nodes. "+
+		"If this error repeats, empty the directory and restart. "+
+		"For a single-node cluster, restore the directory from a backup instead. Cause: %w", n.cfg.DataDir, err)
+}
+
+func (n *Node) close() error {
+	var errs []error
+	for i := len(n.closers) - 1; i >= 0; i-- {
+		err := n.closers[i].Close()
+		if !errors.Is(err, net.ErrClosed) {
+			errs = append(errs, err)
+		}
+	}
+	n.endpoints.CloseAMQP()
+	return errors.Join(errs...)
+}

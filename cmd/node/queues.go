@@ -1,0 +1,169 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/broker/deadletter"
+	"github.com/warrenmq/warren/broker/leader"
+	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/routing"
+	"github.com/warrenmq/warren/broker/transient"
+	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/cluster/edge"
+	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/cluster/membership"
+	"github.com/warrenmq/warren/cmd/node/internal/adapt"
+	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
+	"github.com/warrenmq/warren/cmd/node/internal/removals"
+	"github.com/warrenmq/warren/cmd/node/internal/spilling"
+)
+
+func (b *builder) assembleQueues(incarnation string) (err error) {
+	b.cluster.Liveness = b.newLiveness()
+	b.conns.WatchDead(func(id string) {
+		if !b.conns.Up(id) { // otherwise it has restarted, and Dead would mark the new process
+			b.cluster.Liveness.Dead(id)
+		}
+	})
+	b.conns.WatchDead(func(string) { b.cluster.Meta.Look() })
+	b.conns.WatchDead(b.cluster.Alarms.Gone)
+	b.conns.Watch(func(id string, up bool) {
+		if up {
+			b.cluster.Liveness.Up(id)
+		}
+	})
+	b.cluster.Engines = &cluster.Engines{LeaderOf: b.view.LeaderHere}
+	if err := b.assembleEdge(incarnation); err != nil {
+		return err
+	}
+	b.definitions = cluster.NewDefinitions(cluster.DefinitionsConfig{
+		Self: b.cluster.Self, Meta: b.cluster.Meta, Edge: b.edge, Engines: b.cluster.Engines, Logger: b.cfg.Logger,
+		GroupSize: b.cluster.Meta.Replicas(), EnsureGroup: b.cluster.Meta.EnsureGroup, Locator: b.cfg.LeaderLocator, Alive: b.view.Alive,
+		ReplicateTransient: b.cfg.ReplicateTransient,
+		Route: func(vhost, exchange string, m *queue.Message) []queue.ID {
+			return deadletter.Queues(b.routes, vhost, exchange, m)
+		},
+		Stats: &b.stats,
+	})
+	b.routes = routing.NewTable(routing.Config{Local: b.definitions.Led, Random: rand.IntN})
+	queueLogger := b.cfg.Logger.With("category", "queue")
+	b.deadLetters = deadletter.New(deadletter.Config{
+		Routes: b.routes, Publisher: adapt.DeadLetterPublisher{Edge: b.edge}, Ready: b.cluster.Meta.Ready(), Current: b.current, Level: b.cluster.Meta.Level,
+		Name: b.view.QueueName, Logger: queueLogger,
+	})
+	b.removals = removals.New(&b.stats, queueLogger)
+	b.leading = &cluster.Leading{
+		Self: b.cluster.Self, Meta: b.cluster.Meta, Edge: b.edge, Engines: b.cluster.Engines, Liveness: b.cluster.Liveness, Clock: b.clock.Now,
+		Unused: b.definitions.Unused, Expired: b.definitions.Expired, DeadLetter: b.deadLetters.DeadLetter, Ledger: b.removals.Observe,
+		CountReturns: b.cfg.CountReturns, VHosts: &b.stats.VHosts, Filters: &b.stats.Filters, Releases: &b.stats.Releases, Logger: queueLogger,
+		DroppedAnnotations: &b.stats.DroppedAnnotations, Stopping: func() bool { return b.ineligible.Is(nodestate.ShuttingDown) },
+	}
+	b.transient = transient.NewLog(b.cfg.transientBytes(), func(touched []queue.ID) { b.cluster.Engines.Applied(cluster.TransientGroup, touched) })
+	b.transient.Clock = b.clock.Now
+	spillConfig := transient.SpillConfig{CheckSpace: b.cluster.Alarms.CheckDisk, Logger: queueLogger}
+	if b.spiller, err = spilling.New(b.transient, b.cfg.World.FS, b.cfg.path(spillDirectory), spillConfig); err != nil {
+		return err
+	}
+	return b.assembleHost()
+}
+
+func (b *builder) assembleHost() (err error) {
+	b.cluster.Host, err = group.NewHost(group.Config{
+		Self:    b.cluster.Self.Node,
+		Entries: func(id uint64) (group.Entries, error) { return b.log.Group(id), nil },
+		Stable: func(id uint64) (raft.StableStore, error) {
+			return b.disk.Stable.Stable(b.stores.HardState.Group(id)), nil
+		},
+		Snapshots: b.disk.OpenSnapshots,
+		Transport: func(id uint64) group.Transport {
+			return adapt.GroupTransport{Transport: b.cluster.Transports.Transport(id)}
+		},
+		Lead:     b.lead,
+		Life:     b.view.RecoveryEpoch,
+		Queues:   b.view.QueuesIn,
+		Resign:   b.cluster.Engines.Resign,
+		Applied:  b.cluster.Engines.Applied,
+		Replicas: b.view.Replicas,
+		Expel:    b.cluster.Transports.Expel,
+		Conn:     b.conns.Conn,
+		Wipe: func(id uint64) error {
+			return errors.Join(b.log.DropGroup(id), b.cfg.World.DropSnapshots(b.cfg.path("groups"), id))
+		},
+		Forgot:         b.stores.MayHaveLost,
+		Preferred:      b.view.Preferred,
+		Yields:         b.view.CannotLead,
+		Clock:          b.clock.Now,
+		SnapshotLimits: b.cfg.World.SnapshotLimits,
+		Logger:         b.cfg.Logger,
+	})
+	if err != nil {
+		return err
+	}
+	b.cluster.Host.Register(b.server)
+	return nil
+}
+
+func (b *builder) assembleEdge(hexIncarnation string) error {
+	incarnation, err := strconv.ParseUint(hexIncarnation, 16, 64)
+	if err != nil {
+		return fmt.Errorf("incarnation: %w", err)
+	}
+	b.edge = edge.New(edge.Config{
+		Self:      b.cluster.Self,
+		Session:   queue.Session{Incarnation: incarnation, Epoch: b.cluster.Self.Epoch},
+		Local:     b.cluster.Engines,
+		Conns:     b.conns,
+		Locate:    func(id queue.ID) (edge.Target, bool) { return cluster.Locate(b.cluster.Meta, id) },
+		Replicas:  b.view.Replicas,
+		HomeAlive: b.view.HomeAlive,
+		AnyGroup:  b.view.AnyLedGroup,
+		Caller:    adapt.Caller,
+		Match:     management.MatchMessages,
+		Logger:    b.cfg.Logger,
+
+		UnconfirmedBytes: b.cfg.UnconfirmedBytes, PublishTimeout: b.cfg.PublishTimeout,
+	})
+	b.edge.Register(b.server)
+	return nil
+}
+
+// lead serves a group that this node leads, once it knows that no forced recovery has made its replica stale.
+func (b *builder) lead(ctx context.Context, g *group.Group, term uint64) {
+	select {
+	case <-b.clock.Ready(): // follows the meta group's Ready
+	case <-ctx.Done():
+		return
+	}
+	if g.Lives() {
+		b.leading.Lead(ctx, g.ID(), term, g)
+	}
+}
+
+// newLiveness connects a cluster.Liveness to gossip, the meta group and the links to other nodes.
+func (b *builder) newLiveness() *cluster.Liveness {
+	l := &cluster.Liveness{Self: b.cluster.Self, Peers: b.view.Peers, Registered: b.view.RegisteredPeers, Connected: b.conns.Up}
+	b.cluster.Members.Watch(func(e membership.Event) {
+		if e.Kind == membership.Left {
+			l.Left(leader.EdgeID{Node: e.Member.ID, Epoch: e.Member.Epoch})
+		}
+	})
+	return l
+}
+
+// current returns when this node has applied every acknowledged change of the metadata. It has
+// no timeout of its own: a dead-lettered message that gave up could be overtaken by the next one.
+func (b *builder) current(ctx context.Context) error {
+	return b.cluster.Meta.Lease().Await(ctx, time.Now())
+}
+
+func (b *builder) queues() adapt.Queues {
+	return adapt.Queues{Edge: b.edge, Definitions: b.definitions}
+}

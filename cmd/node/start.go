@@ -1,0 +1,137 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/cmd/datadir"
+	"github.com/warrenmq/warren/cmd/node/internal/discovery"
+	"github.com/warrenmq/warren/cmd/node/internal/outboxes"
+)
+
+// start starts the components in order, and returns when clients are served.
+func (b *builder) start(ctx context.Context, p *parts, afterReset bool) error {
+	if err := b.startMetrics(p); err != nil {
+		return err
+	}
+	p.startStore("log", b.log.Run)
+	if watched, ok := b.stores.HardState.(interface{ Run(context.Context) error }); ok {
+		p.start("votes and terms", watched.Run) // a stall of this store also stops the node
+	}
+	p.start("disk stall monitor", b.disk.Run)
+	p.start("membership", b.cluster.Members.Run)
+	p.start("outgoing cluster connections", b.conns.Run)
+	p.start("fencing", b.stopWhenFenced)
+	p.start("cluster listener", func(ctx context.Context) error { return b.server.Run(ctx, b.endpoints.Peers) })
+	p.start("raft transports", b.cluster.Transports.Run)
+	p.start("alarms", b.cluster.Alarms.Run)
+	p.start("statistics", b.recorder.Run)
+	p.start("meta group", b.cluster.Meta.Run)
+	if err := b.awaitCluster(ctx, p); err != nil || ctx.Err() != nil {
+		return err
+	}
+	b.cluster.Members.UpdateClusterID()
+	b.startQueues(p)
+	if !b.cfg.World.NoControl {
+		ln, err := control.Listen(b.cfg.DataDir)
+		if err != nil { // some file systems cannot hold a socket
+			b.cfg.Logger.Warn("cannot open the control socket; warrenctl cannot reach this node locally", "error", fmt.Errorf("control socket: %w", err))
+		} else {
+			p.start("control socket", func(ctx context.Context) error { return b.admin.Run(ctx, ln) })
+		}
+	}
+	if b.endpoints.Management.Enabled() {
+		p.start("management", b.serveManagement)
+	}
+	if err := p.waitFor(ctx, b.cluster.Meta.Ready()); err != nil || ctx.Err() != nil {
+		return err
+	}
+	p.start("cluster time", func(ctx context.Context) error {
+		return b.clock.Run(ctx, func() int { return len(b.cluster.Meta.Nodes()) }, b.log)
+	})
+	if err := p.waitFor(ctx, b.clock.Ready()); err != nil || ctx.Err() != nil {
+		return err
+	}
+	if b.dir != nil {
+		if err := b.dir.ClearPlan(); err != nil {
+			return err
+		}
+		if len(b.cfg.Seeds) == 0 || len(b.discovery.Saved) > 0 {
+			seeds := discovery.SeedWriter{
+				Name: b.cfg.Name, Dir: b.dir, Saved: b.discovery.Saved, Meta: b.cluster.Meta, Members: b.cluster.Members, Logger: b.cfg.Logger,
+			}
+			p.start("seeds", seeds.Run)
+		}
+	}
+	prepare := b.importer.Import
+	if afterReset {
+		prepare = b.drainer.StayInMaintenance
+	}
+	if err := errors.Join(b.stores.BoundLoss(b.cluster.Meta.Groups()), prepare(ctx)); err != nil {
+		return err
+	}
+	return b.serveClients(p)
+}
+
+// startQueues starts the components that need the node to belong to a cluster.
+func (b *builder) startQueues(p *parts) {
+	p.start("spilling of transient messages", b.spiller.Run)
+	p.start("discard warnings", b.removals.Run)
+	p.start("dead-lettering", b.deadLetters.Run)
+	p.start("queue groups", b.cluster.Host.Run)
+	p.start("edge", b.edge.Run)
+	p.start("definitions", b.definitions.Run)
+	// The outboxes precede the core, so that the events of the connections that a shutdown closes are still sent.
+	b.eventExchange.Watch()
+	forEvents, forTraces := outboxes.Targets(b.routes, b.edge, b.cluster.Alarms)
+	p.start("events", func(ctx context.Context) error { return b.outboxes.Events.Run(ctx, forEvents) })
+	p.start("firehose", func(ctx context.Context) error { return b.outboxes.Firehose.Run(ctx, forTraces) })
+	p.start("event exchange", b.eventExchange.Run)
+	p.start("quotas", b.quotas.Run)
+	p.start("transient queues", func(ctx context.Context) error {
+		b.leading.Lead(ctx, cluster.TransientGroup, b.cluster.Self.Epoch, b.transient)
+		return nil
+	})
+	p.start("groups", cluster.NewGroups(b.cluster.Self.Node, b.cluster.Meta, b.cluster.Host, b.cfg.Logger).Run)
+}
+
+// joinTimeout is how long a node searches for the cluster after a join command. It accepts no admin commands meanwhile.
+const joinTimeout = time.Minute
+
+// awaitCluster returns when the node belongs to a cluster or must stop. An empty node that cannot find the cluster of a
+// join command restarts as a single-node cluster.
+func (b *builder) awaitCluster(ctx context.Context, p *parts) error {
+	if !b.discovery.Joining {
+		return p.waitFor(ctx, b.cluster.Meta.Formed())
+	}
+	search, cancel := context.WithTimeout(ctx, cmp.Or(b.cfg.World.JoinTimeout, joinTimeout))
+	defer cancel()
+	if err := p.waitFor(search, b.cluster.Meta.Formed()); err != nil || ctx.Err() != nil {
+		return err
+	}
+	if b.view.ClusterID() != "" {
+		return p.waitFor(ctx, b.cluster.Meta.Formed())
+	}
+	b.cfg.Logger.Error("join failed because the cluster was not found; restarting as a single-node cluster", "cluster", b.discovery.Cluster)
+	defer b.halt()
+	return b.resetter.Schedule(datadir.Plan{Alone: true}, true)
+}
+
+// stopWhenFenced ends the node when another process is found to be running in its place.
+func (b *builder) stopWhenFenced(ctx context.Context) error {
+	cause := b.conns.AwaitFenced(ctx)
+	if cause == nil {
+		return nil
+	}
+	b.cluster.Members.SkipFarewell()
+	err := datadir.FencedError(b.cfg.DataDir, cause)
+	if b.dir != nil {
+		err = errors.Join(err, b.dir.MarkFenced(cause))
+	}
+	return err
+}
