@@ -15,7 +15,7 @@ func TestAMQP10ClientsHaveTheirOwnMetrics(t *testing.T) {
 	n := live.Start(t, node.Config{Metrics: "127.0.0.1:0"}, "n1")[0]
 	expect := func(lines ...string) {
 		t.Helper()
-		body := got(t, n, "/metrics")
+		body := scrape(t, n, "/metrics")
 		for _, want := range lines {
 			want = strings.NewReplacer("{}", `{protocol="amqp10"}`, "{classic}", `{protocol="amqp10",queue_type="rabbit_classic_queue"}`).Replace(want)
 			if !strings.Contains(body, "\n"+want+"\n") {

@@ -28,7 +28,7 @@ func TestBackendsAreMadeOnce(t *testing.T) {
 	}
 	service := steps[1].Authenticates
 	if steps[0].Authenticates.(*auth.Cache).Of != service || len(steps[0].Authorizes) != 1 || steps[0].Authorizes[0] != nil { // the cluster's users are never cached
-		t.Errorf("of the cache: %+v", steps[0])
+		t.Errorf("cached step: %+v", steps[0])
 	}
 	if len(steps[1].Authorizes) != 1 || steps[1].Authorizes[0] != nil {
 		t.Errorf("%+v", steps)

@@ -68,7 +68,7 @@ type Config struct {
 	// when they change. It may be nil.
 	Definitions func(ctx context.Context) ([]Definitions, error)
 
-	// What clients may have; zero values are the defaults of broker/core and broker/protocol/amqp091.
+	// Client limits. Zero values select the defaults of broker/core and broker/protocol/amqp091.
 	ChannelMax      uint16
 	FrameMax        uint32
 	Heartbeat       time.Duration
@@ -80,8 +80,8 @@ type Config struct {
 	ConsumerTimeout time.Duration
 
 	// For AMQP 1.0 clients; zero values are the defaults of broker/protocol/amqp10.
-	MaxSessions     int // of one connection
-	MaxLinks        int // of one session
+	MaxSessions     int // per connection
+	MaxLinks        int // per session
 	ForbidAddressV1 bool
 
 	// Events configures the event exchange and the message interceptors.
@@ -244,7 +244,7 @@ type World struct {
 	JoinTimeout time.Duration // limits the search for the cluster after join_cluster; default: 1 minute
 }
 
-// Identity is a held data directory's say on who the node is.
+// Identity is a node's identity, as stored in a data directory that this process has locked.
 type Identity interface {
 	Incarnation() string
 	Epoch() uint64
@@ -297,7 +297,8 @@ func (c Config) Validate() error {
 	case c.Name == "":
 		return errors.New("the node name is empty; set it with --name")
 	case !nodeNames.MatchString(c.Name) || len(c.Name) > 128:
-		return c.invalid("name", "%q is not a valid node name; use up to 128 letters, digits, dots, hyphens and underscores, optionally in the form rabbit@host", c.Name)
+		return c.invalid("name", "%q is not a valid node name; "+
+			"use up to 128 letters, digits, dots, hyphens and underscores, optionally in the form rabbit@host", c.Name)
 	case c.DataDir == "":
 		return errors.New("the data directory is not set; set it with --data")
 	case c.Listen == Nowhere && c.TLSListen == "":
@@ -316,7 +317,7 @@ func (c Config) Validate() error {
 
 // Events configures the event exchange and the message interceptors.
 type Events struct {
-	VHost        string // of the event exchange; "": the default virtual host
+	VHost        string // the event exchange's virtual host; "": the default one
 	AMQP10       bool   // events have the AMQP 1.0 format
 	Interceptors message.Interceptors
 }

@@ -10,17 +10,17 @@ func TestValidate(t *testing.T) {
 		cfg  Config
 		want string
 	}{
-		"one node alone":            {Config{Name: "n", DataDir: "d", Expect: 1}, ""},
-		"three with seeds":          {Config{Name: "n", DataDir: "d", Expect: 3, Seeds: []string{"a:1"}}, ""},
-		"three without seeds":       {Config{Name: "n", DataDir: "d", Expect: 3}, "needs seeds"},
-		"one that only joins":       {Config{Name: "n", DataDir: "d", Seeds: []string{"a:1"}}, ""},
-		"one that joins nobody":     {Config{Name: "n", DataDir: "d"}, "needs seeds"},
-		"a negative number of them": {Config{Name: "n", DataDir: "d", Expect: -1}, "negative"},
-		"a name with a space":       {Config{Name: "a b", DataDir: "d", Expect: 1}, "name"},
-		"a name of RabbitMQ's":      {Config{Name: "rabbit@a.b", DataDir: "d", Expect: 1}, ""},
-		"a name without a host":     {Config{Name: "rabbit@", DataDir: "d", Expect: 1}, "name"},
-		"no name":                   {Config{DataDir: "d", Expect: 1}, "name"},
-		"no data folder":            {Config{Name: "n", Expect: 1}, "data directory"},
+		"single node":              {Config{Name: "n", DataDir: "d", Expect: 1}, ""},
+		"three with seeds":         {Config{Name: "n", DataDir: "d", Expect: 3, Seeds: []string{"a:1"}}, ""},
+		"three without seeds":      {Config{Name: "n", DataDir: "d", Expect: 3}, "needs seeds"},
+		"join only, with seeds":    {Config{Name: "n", DataDir: "d", Seeds: []string{"a:1"}}, ""},
+		"join only, without seeds": {Config{Name: "n", DataDir: "d"}, "needs seeds"},
+		"negative node count":      {Config{Name: "n", DataDir: "d", Expect: -1}, "negative"},
+		"a name with a space":      {Config{Name: "a b", DataDir: "d", Expect: 1}, "name"},
+		"a RabbitMQ node name":     {Config{Name: "rabbit@a.b", DataDir: "d", Expect: 1}, ""},
+		"a name without a host":    {Config{Name: "rabbit@", DataDir: "d", Expect: 1}, "name"},
+		"no name":                  {Config{DataDir: "d", Expect: 1}, "name"},
+		"no data directory":        {Config{Name: "n", Expect: 1}, "data directory"},
 	} {
 		err := c.cfg.Validate()
 		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {

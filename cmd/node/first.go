@@ -37,7 +37,7 @@ func (n *Node) first(c *meta.Config) {
 	if f.VHost == topology.DefaultVHost {
 		c.Definitions = []topology.Command{topology.UpdateVHost{VHost: vhost}}
 	} else {
-		// In this order for vhost_max = 1.
+		// Delete first, so that the new virtual host fits with vhost_max = 1.
 		c.Definitions = []topology.Command{topology.DeleteVHost{Name: topology.DefaultVHost}, topology.DeclareVHost{VHost: vhost}}
 	}
 	given := n.cfg.NewVHosts.commands(f.VHost)

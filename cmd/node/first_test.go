@@ -18,23 +18,23 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// heard records the log messages of all nodes.
-type heard struct {
+// logRecorder records the log messages of all nodes.
+type logRecorder struct {
 	slog.Handler
 	mu    sync.Mutex
 	lines []string
 }
 
-func (h *heard) Handle(_ context.Context, r slog.Record) error {
+func (h *logRecorder) Handle(_ context.Context, r slog.Record) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.lines = append(h.lines, r.Message)
 	return nil
 }
 
-func (h *heard) WithAttrs([]slog.Attr) slog.Handler { return h }
+func (h *logRecorder) WithAttrs([]slog.Attr) slog.Handler { return h }
 
-func (h *heard) count(begin string) (n int) {
+func (h *logRecorder) count(begin string) (n int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, line := range h.lines {
@@ -63,7 +63,7 @@ func TestTheFirstVirtualHostIsThatOfTheDefinitions(t *testing.T) {
 // Nodes that start together with the same definitions import them once, and every node sees them.
 func TestNodesThatStartAtOnceImportDefinitionsOnce(t *testing.T) {
 	const file = `{"users":[{"name":"u","password_hash":"","tags":"administrator"}],"vhosts":[{"name":"/"}],"queues":[{"vhost":"/","name":"q","durable":true,"arguments":{}}]}`
-	log := &heard{Handler: slog.NewTextHandler(io.Discard, nil)}
+	log := &logRecorder{Handler: slog.NewTextHandler(io.Discard, nil)}
 	nodes := live.Start(t, node.Config{
 		Logger: slog.New(log),
 		Definitions: func(context.Context) ([]node.Definitions, error) {
@@ -71,7 +71,7 @@ func TestNodesThatStartAtOnceImportDefinitionsOnce(t *testing.T) {
 		},
 	}, "a", "b", "c")
 	if imported, known := log.count("definitions imported"), log.count("definitions import skipped; the cluster has already imported these definitions"); imported != 1 || known != 2 {
-		t.Errorf("%d nodes have imported, and %d have found it done; want 1 and 2", imported, known)
+		t.Errorf("%d nodes have imported, and %d have skipped the import; want 1 and 2", imported, known)
 	}
 	for _, n := range nodes {
 		var found []json.RawMessage

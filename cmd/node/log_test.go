@@ -57,7 +57,7 @@ func TestD26TheLogIsPublished(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := <-ch.NotifyClose(make(chan *amqp.Error, 1)); err == nil || err.Code != amqp.AccessRefused {
-		t.Errorf("a client publishes a line: %v", err)
+		t.Errorf("publishing to the log exchange: %v", err)
 	}
 }
 
@@ -74,6 +74,6 @@ func TestNodesAloneMakeTheExchangeOfTheLog(t *testing.T) {
 	}
 	defer answer.Body.Close()
 	if answer.StatusCode != http.StatusUnauthorized { // as for any reserved name
-		t.Errorf("the API answers %s", answer.Status)
+		t.Errorf("the API responded with %s", answer.Status)
 	}
 }

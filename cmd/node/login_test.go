@@ -45,7 +45,7 @@ func TestB9ClientsLogInWithoutAPasswordOnlyWhereThatIsAllowed(t *testing.T) {
 			let   bool
 		}{
 			{"EXTERNAL with the certificate of a user", secure, new(amqp.ExternalAuth), []tls.Certificate{ca.Sign(t, "guest")}, allowed},
-			{"EXTERNAL with that of nobody", secure, new(amqp.ExternalAuth), []tls.Certificate{ca.Sign(t, "nobody")}, false},
+			{"EXTERNAL with an unknown user's certificate", secure, new(amqp.ExternalAuth), []tls.Certificate{ca.Sign(t, "nobody")}, false},
 			{"EXTERNAL without TLS", "amqp://" + n.AMQP, new(amqp.ExternalAuth), nil, false},
 			{"ANONYMOUS", "amqp://" + n.AMQP, anonymous{}, nil, allowed},
 		} {

@@ -42,7 +42,7 @@ func TestMetricsOfSingleClients(t *testing.T) {
 		t.Fatal(err)
 	}
 	name := c.LocalAddr().String() + " -> " + n.AMQP
-	body := got(t, n, "/metrics/detailed?family=connection_metrics&family=channel_exchange_metrics"+
+	body := scrape(t, n, "/metrics/detailed?family=connection_metrics&family=channel_exchange_metrics"+
 		"&family=channel_metrics&family=queue_exchange_metrics&family=auth_attempt_metrics")
 	for _, want := range []string{
 		`rabbitmq_detailed_connection_channels{channel="` + name + `"} 1`,
@@ -52,12 +52,12 @@ func TestMetricsOfSingleClients(t *testing.T) {
 		`rabbitmq_detailed_auth_attempts_succeeded_total{protocol="amqp091"} 1`,
 	} {
 		if !strings.Contains(body, want+"\n") {
-			t.Errorf("without %s\n%s", want, body)
+			t.Errorf("the metrics lack %s\n%s", want, body)
 		}
 	}
-	body = got(t, n, "/metrics")
+	body = scrape(t, n, "/metrics")
 	if !strings.Contains(body, "\nwarren_gossip_health_score 0\n") || !strings.Contains(body, "\nwarren_batch_apply_seconds_count ") || strings.Contains(body, "\nwarren_batch_apply_seconds_count 0\n") {
-		t.Errorf("a message was applied, and nobody lacks an answer:\n%s", body)
+		t.Errorf("want an applied batch and a gossip health score of 0:\n%s", body)
 	}
 }
 
@@ -93,13 +93,13 @@ func TestMetricsOfAStreamsConsumers(t *testing.T) {
 	}
 	<-deliveries
 	const want = `rabbitmq_detailed_stream_consumer_max_offset_lag{queue="s",vhost="/"} 2`
-	if body := got(t, n, "/metrics/detailed?family=stream_consumer_metrics"); !strings.Contains(body, "\n"+want+"\n") {
-		t.Errorf("one of three is read, without %s\n%s", want, body)
+	if body := scrape(t, n, "/metrics/detailed?family=stream_consumer_metrics"); !strings.Contains(body, "\n"+want+"\n") {
+		t.Errorf("after reading 1 of 3 messages, the metrics lack %s\n%s", want, body)
 	}
 }
 
-// got scrapes a metrics path and returns the response body.
-func got(t *testing.T, n live.Node, path string) string {
+// scrape scrapes a metrics path and returns the response body.
+func scrape(t *testing.T, n live.Node, path string) string {
 	t.Helper()
 	r, err := http.Get("http://" + listeners(t, n)["http/prometheus"] + path)
 	if err != nil {

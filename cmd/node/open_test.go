@@ -58,7 +58,7 @@ func TestADataFolderThatLacksAPartIsRefused(t *testing.T) {
 		}
 	}
 	if err := run(); err != nil {
-		t.Errorf("with all of them: %v", err)
+		t.Errorf("with all stores restored: %v", err)
 	}
 	flip := func(part string, from, to int) {
 		t.Helper()
@@ -77,16 +77,16 @@ func TestADataFolderThatLacksAPartIsRefused(t *testing.T) {
 	flip("groups.db", 40, 41) // safe to recover from, because this node is the only voter
 	for range 2 {
 		if err := run(); err != nil || led == 0 {
-			t.Errorf("with damaged votes it leads %d groups: %v", led, err)
+			t.Errorf("with corrupt hard state, the node leads %d groups: %v", led, err)
 		}
 	}
 	flip("meta/meta.db", 40, 41)
 	if err := run(); err != nil || complaint == "" {
-		t.Errorf("with damaged definitions it says nothing: %v", err)
+		t.Errorf("a corrupt meta store was not logged: %v", err)
 	}
 	flip("meta/meta.db", 40, 41)
 	if err := run(); err != nil || complaint != "" || led == 0 {
-		t.Errorf("when the disk reads them again, it leads %d groups: %v; %s", led, err, complaint)
+		t.Errorf("with the meta store intact again, the node leads %d groups: %v; %s", led, err, complaint)
 	}
 	renewed := filepath.Join(dir, "meta.renewed") // as if resynchronized from other nodes
 	if err := os.CopyFS(renewed, os.DirFS(filepath.Join(dir, "meta"))); err != nil {
@@ -94,10 +94,10 @@ func TestADataFolderThatLacksAPartIsRefused(t *testing.T) {
 	}
 	flip("meta/meta.db", 40, 41)
 	if err := run(); err != nil || complaint != "" || led == 0 {
-		t.Errorf("with what others have filled it leads %d groups: %v; %s", led, err, complaint)
+		t.Errorf("with a resynchronized meta store, the node leads %d groups: %v; %s", led, err, complaint)
 	}
 	if _, err := os.Stat(renewed); err == nil {
-		t.Error("it has not taken the place of what was damaged")
+		t.Error("the resynchronized meta store did not replace the corrupt one")
 	}
 	flip("log/0000000000000001.seg", 0, 4096)
 	flip("meta/meta.db", 40, 41)
@@ -108,10 +108,10 @@ func TestADataFolderThatLacksAPartIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := run(); err == nil {
-		t.Error("it starts though nothing can be read, and nobody knows whether another node can fill it")
+		t.Error("the node started with all stores corrupt and no known peer to resynchronize from")
 	}
 	if now, err := os.ReadFile(votes); err != nil || !bytes.Equal(now, damaged) {
-		t.Errorf("it has changed what the disk may read again: %v", err)
+		t.Errorf("the node changed a corrupt file that may become readable again: %v", err)
 	}
 }
 

@@ -28,7 +28,7 @@ type Protocols struct {
 	WebSTOMP, WebMQTT WebListeners
 	STOMPSettings     stomp.Config     // zero: stomp.DefaultConfig
 	MQTTSettings      mqtt.Config      // zero: mqtt.DefaultConfig
-	MQTTLimits        mqttstate.Limits // of the replicated state; the same on all nodes
+	MQTTLimits        mqttstate.Limits // limits the replicated state; must be the same on all nodes
 
 	// Origins are the web pages that may open a WebSocket, unless the protocol has its own list.
 	Origins []string
@@ -217,7 +217,7 @@ func (c *Config) checkRequiredPlugins() error {
 	return cmp.Or(c.Protocols.webSocketOptions(plugins.WebAMQP).Validate(), c.pluginErrors(c.requiredPlugins()))
 }
 
-// pluginErrors returns what would keep the named plugins from starting, except ports in use.
+// pluginErrors returns the errors that would keep the named plugins from starting, except ports in use.
 func (c *Config) pluginErrors(names []string) error {
 	problems, ports := c.Protocols.invalidPlugins(), c.protocolPorts()
 	c.markClashes(ports)

@@ -36,7 +36,7 @@ type route struct {
 	protocol, address string
 	proxy             bool
 	tls               *tls.Config
-	path              string // of the WebSocket; "": none
+	path              string // the WebSocket path; "": no WebSocket
 }
 
 // connect logs in, or for AMQP receives the first frame.
@@ -92,7 +92,14 @@ func upgrade(c net.Conn, url, subprotocol string) (net.Conn, error) {
 	return ws, nil
 }
 
-func TestProtocolsAreServedOnEveryTransport(t *testing.T) {
+// protocolNode is a node that serves every protocol on every transport.
+type protocolNode struct {
+	live.Node // its HTTP address includes the path prefix
+	routes    map[string]route
+}
+
+// startProtocolNode starts the node and checks that it reports its listeners.
+func startProtocolNode(t *testing.T) protocolNode {
 	dir, ca := t.TempDir(), tlstest.NewCA(t)
 	files := tlsfiles.Files{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem"), CA: filepath.Join(dir, "ca.pem")}
 	ca.Write(t, files, "n1", time.Now())
@@ -127,44 +134,53 @@ func TestProtocolsAreServedOnEveryTransport(t *testing.T) {
 	for protocol := range greetings {
 		routes["/ws/"+protocol] = route{protocol: protocol, address: n.HTTP, path: "/mq/ws/" + protocol}
 	}
-	connectAll := func() map[string]net.Conn {
-		t.Helper()
-		conns := make(map[string]net.Conn)
-		for name, r := range routes {
-			if conns[name], err = r.connect(t); err != nil {
-				t.Fatalf("%s: %v", name, err)
-			}
-		}
-		return conns
-	}
-	wantClosed := func(conns map[string]net.Conn, protocols ...string) {
-		t.Helper()
-		for name, r := range routes {
-			if !slices.Contains(protocols, r.protocol) {
-				continue
-			}
-			if _, err := io.Copy(io.Discard, conns[name]); err != nil {
-				t.Errorf("the connection to %s was not closed: %v", name, err)
-			}
-			conns[name].Close()
-			if _, err := r.connect(t); err == nil {
-				t.Errorf("%s still accepts clients", name)
-			}
+	return protocolNode{api, routes}
+}
+
+func (n protocolNode) connectAll(t *testing.T) map[string]net.Conn {
+	t.Helper()
+	conns := make(map[string]net.Conn)
+	for name, r := range n.routes {
+		var err error
+		if conns[name], err = r.connect(t); err != nil {
+			t.Fatalf("%s: %v", name, err)
 		}
 	}
-	get := func(path string, status int) string {
-		t.Helper()
-		r, err := http.Get("http://guest:guest@" + api.HTTP + path)
-		if err != nil {
-			t.Fatal(err)
+	return conns
+}
+
+func (n protocolNode) wantClosed(t *testing.T, conns map[string]net.Conn, protocols ...string) {
+	t.Helper()
+	for name, r := range n.routes {
+		if !slices.Contains(protocols, r.protocol) {
+			continue
 		}
-		defer r.Body.Close()
-		body, err := io.ReadAll(r.Body)
-		if err != nil || r.StatusCode != status {
-			t.Errorf("%s: %s %s, %v; want status %d", path, r.Status, body, err, status)
+		if _, err := io.Copy(io.Discard, conns[name]); err != nil {
+			t.Errorf("the connection to %s was not closed: %v", name, err)
 		}
-		return string(body)
+		conns[name].Close()
+		if _, err := r.connect(t); err == nil {
+			t.Errorf("%s still accepts clients", name)
+		}
 	}
+}
+
+func (n protocolNode) get(t *testing.T, path string, status int) string {
+	t.Helper()
+	r, err := http.Get("http://guest:guest@" + n.HTTP + path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Body.Close()
+	body, err := io.ReadAll(r.Body)
+	if err != nil || r.StatusCode != status {
+		t.Errorf("%s: %s %s, %v; want status %d", path, r.Status, body, err, status)
+	}
+	return string(body)
+}
+
+func TestProtocolsAreServedOnEveryTransport(t *testing.T) {
+	n := startProtocolNode(t)
 	socket := control.NewClient(n.Dir)
 	must := func(err error) {
 		t.Helper()
@@ -173,30 +189,30 @@ func TestProtocolsAreServedOnEveryTransport(t *testing.T) {
 		}
 	}
 
-	conns := connectAll()
-	get("/api/health/checks/protocol-listener/mqtt311,stomps,web-mqtt,web_stomp+tls", http.StatusOK)
-	if expiring := get("/api/health/checks/certificate-expiration/200/years", http.StatusServiceUnavailable); strings.Count(expiring, `"protocol"`) != 4 {
+	conns := n.connectAll(t)
+	n.get(t, "/api/health/checks/protocol-listener/mqtt311,stomps,web-mqtt,web_stomp+tls", http.StatusOK)
+	if expiring := n.get(t, "/api/health/checks/certificate-expiration/200/years", http.StatusServiceUnavailable); strings.Count(expiring, `"protocol"`) != 4 {
 		t.Errorf("want the 4 TLS listeners in %s", expiring)
 	}
 	maintenance := control.Path("warren", "nodes", n.Name, "maintenance")
 	must(socket.Send(t.Context(), http.MethodPut, maintenance, nil))
-	wantClosed(conns, "stomp", "mqtt")
-	get("/ws/amqp", http.StatusServiceUnavailable)
+	n.wantClosed(t, conns, "stomp", "mqtt")
+	n.get(t, "/ws/amqp", http.StatusServiceUnavailable)
 	must(socket.Delete(t.Context(), maintenance, ""))
 
-	conns = connectAll()
+	conns = n.connectAll(t)
 	must(socket.Post(t.Context(), "/plugins", plugins.Change{Disable: []string{plugins.MQTT, plugins.WebAMQP}}, nil))
-	wantClosed(conns, "mqtt", "amqp")
-	if why := get("/ws/mqtt", http.StatusNotFound); !strings.Contains(why, "rabbitmq-plugins enable rabbitmq_mqtt") {
+	n.wantClosed(t, conns, "mqtt", "amqp")
+	if why := n.get(t, "/ws/mqtt", http.StatusNotFound); !strings.Contains(why, "rabbitmq-plugins enable rabbitmq_mqtt") {
 		t.Errorf("the 404 does not say how to enable MQTT: %s", why)
 	}
 	var described struct {
 		Plugins []string `json:"enabled_plugins"`
 	}
-	must(json.Unmarshal([]byte(get("/api/nodes/n1", http.StatusOK)), &described))
+	must(json.Unmarshal([]byte(n.get(t, "/api/nodes/n1", http.StatusOK)), &described))
 	if got := plugins.WithDependencies(described.Plugins); !slices.Equal(got, []string{plugins.STOMP, plugins.WebSTOMP}) {
 		t.Errorf("enabled plugins %q", got)
 	}
 	must(socket.Post(t.Context(), "/plugins", plugins.Change{Enable: []string{plugins.WebMQTT, plugins.WebAMQP}}, nil))
-	connectAll()
+	n.connectAll(t)
 }

@@ -32,7 +32,7 @@ func TestMetricsOfQuotasAndPausedQueues(t *testing.T) {
 		t.Helper()
 		deadline := time.Now().Add(time.Minute)
 		for _, line := range lines {
-			for body := got(t, n, path); !strings.Contains(body, "\n"+line+"\n"); body = got(t, n, path) {
+			for body := scrape(t, n, path); !strings.Contains(body, "\n"+line+"\n"); body = scrape(t, n, path) {
 				if time.Now().After(deadline) {
 					t.Fatalf("%s lacks %s:\n%s", path, line, body)
 				}

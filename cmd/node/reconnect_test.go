@@ -61,7 +61,7 @@ func TestWhoConnectsAgainGetsAQueueThatStays(t *testing.T) {
 			case <-cancelled:
 				t.Fatalf("%s, client %d: the queue is deleted under its consumer", name, i)
 			case <-time.After(20 * time.Second):
-				t.Fatalf("%s, client %d: nothing comes", name, i)
+				t.Fatalf("%s, client %d: no delivery", name, i)
 			}
 		}
 		if gone > 12 {

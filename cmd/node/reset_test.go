@@ -40,7 +40,7 @@ func TestANodeThatDoesNotFindTheClusterToJoinIsOnItsOwnAgain(t *testing.T) {
 		stop()
 	}}
 	if err := Run(ctx, cfg); err != nil || members != 1 {
-		t.Errorf("it has served in a cluster of %d, %v", members, err)
+		t.Errorf("the node started in a cluster of %d, want 1: %v", members, err)
 	}
 }
 

@@ -66,7 +66,7 @@ func TestE2ADeclarationChangesALiveQueue(t *testing.T) {
 	}
 	answer.Body.Close()
 	if answer.StatusCode != http.StatusNoContent {
-		t.Errorf("the HTTP API answers %s", answer.Status)
+		t.Errorf("the HTTP API responded with %s", answer.Status)
 	}
 	if refused := publish(channels[0], 3); refused != 1 {
 		t.Errorf("%d of 3 publishes were refused with room for 2", refused)

@@ -14,12 +14,12 @@ func TestWhatTheHTTPAPIWantsOfItsClientsCountsWithTheCertificateOfAMQP(t *testin
 		name      string
 		own, want tlsfiles.Files
 	}{
-		{"nothing is said", tlsfiles.Files{}, amqp},
+		{"no settings", tlsfiles.Files{}, amqp},
 		{"clients need certificates", tlsfiles.Files{ClientCerts: tlsfiles.RequireClientCerts, Depth: &none},
 			tlsfiles.Files{Cert: "c", Key: "k", Password: "p", CA: "a", ClientCerts: tlsfiles.RequireClientCerts, Depth: &none}},
-		{"of an authority of their own", tlsfiles.Files{ClientCerts: tlsfiles.VerifyClientCerts, CA: "b"},
+		{"own certificate authority", tlsfiles.Files{ClientCerts: tlsfiles.VerifyClientCerts, CA: "b"},
 			tlsfiles.Files{Cert: "c", Key: "k", Password: "p", CA: "b", ClientCerts: tlsfiles.VerifyClientCerts}},
-		{"it has a certificate", tlsfiles.Files{Cert: "d", Key: "e"}, tlsfiles.Files{Cert: "d", Key: "e"}},
+		{"own certificate", tlsfiles.Files{Cert: "d", Key: "e"}, tlsfiles.Files{Cert: "d", Key: "e"}},
 	} {
 		cfg := Config{TLS: amqp, Management: Management{TLS: c.own}}
 		if got := cfg.managementTLS(); !reflect.DeepEqual(got, c.want) {

@@ -109,17 +109,17 @@ func TestHTTPSWantsClientsCertificatesAndTakesNewOnesOfItsOwn(t *testing.T) {
 		return r.TLS.PeerCertificates[0].Subject.CommonName, nil
 	}
 	urls := []string{"https://guest:guest@" + at["https"] + "/api/whoami", "https://" + at["https/prometheus"] + "/metrics"}
-	known, stranger := ca.Sign(t, "client"), tlstest.NewCA(t).Sign(t, "client")
+	known, untrusted := ca.Sign(t, "client"), tlstest.NewCA(t).Sign(t, "client")
 	for _, want := range []string{"first", "second"} {
 		for _, url := range urls {
 			if shown, err := ask(url, known); err != nil || shown != want {
 				t.Errorf("%s: the certificate of %q, %v; want that of %q", url, shown, err, want)
 			}
 			if _, err := ask(url); err == nil {
-				t.Errorf("%s: a client without a certificate is let in", url)
+				t.Errorf("%s: a client without a certificate was accepted", url)
 			}
-			if _, err := ask(url, stranger); err == nil {
-				t.Errorf("%s: a client with a certificate of another authority is let in", url)
+			if _, err := ask(url, untrusted); err == nil {
+				t.Errorf("%s: a client with a certificate of another authority was accepted", url)
 			}
 		}
 		ca.Write(t, files, "second", time.Now())
@@ -156,7 +156,7 @@ func TestWhoAsksForNothingKeepsNobodyOut(t *testing.T) {
 		client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 		r, err := client.Get("http://" + at[c.protocol] + c.path)
 		if err != nil {
-			t.Errorf("%s with %d idle clients, who have promised something: %v: %v", c.protocol, c.clients, c.promise, err)
+			t.Errorf("%s with %d idle clients (body announced: %v): %v", c.protocol, c.clients, c.promise, err)
 			continue
 		}
 		r.Body.Close()

@@ -172,7 +172,8 @@ func writeLock(lock *os.File, data, page string) error {
 	if errors.Is(err, syscall.EWOULDBLOCK) {
 		written, err := io.ReadAll(lock)
 		pid, at, _ := strings.Cut(strings.TrimSpace(string(written)), " ")
-		return errors.Join(fmt.Errorf("process %s is already running a cluster in %s (management UI: http://%s); stop it with Ctrl-C, or use a different --data and --offset", pid, data, at), err)
+		return errors.Join(fmt.Errorf("process %s is already running a cluster in %s (management UI: http://%s); "+
+			"stop it with Ctrl-C, or use a different --data and --offset", pid, data, at), err)
 	}
 	if err != nil {
 		return fmt.Errorf("lock %s: %w", data, err)
@@ -282,7 +283,7 @@ func (d *dev) waitReady(ctx context.Context) error {
 	}
 }
 
-// serves reports whether the node is ready for clients.
+// serves reports whether the node is ready for clients and knows the leader of every group.
 func (n *devNode) serves(ctx context.Context) bool {
 	c := control.NewClient(n.dir)
 	if self, err := c.Self(ctx); err != nil || self.PID != n.cmd.Process.Pid { // another process may own the data directory

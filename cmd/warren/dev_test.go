@@ -26,14 +26,14 @@ func TestAFolderHasOneCluster(t *testing.T) {
 	second := dev{nodes: 1, data: data, out: &out}
 	want := fmt.Sprintf("process %d is already running a cluster in %s (management UI: http://127.0.0.1:15772); stop it with Ctrl-C, or use a different --data and --offset", os.Getpid(), data)
 	if err := second.run(t.Context()); err == nil || err.Error() != want || out.Len() > 0 {
-		t.Errorf("the second says %q and %v, want the error %q", out.String(), err, want)
+		t.Errorf("the second cluster printed %q and %v, want the error %q", out.String(), err, want)
 	}
 	if err := first.Close(); err != nil {
 		t.Fatal(err)
 	}
 	third, err := lockDataDir(data, "127.0.0.1:15672")
 	if err != nil {
-		t.Fatalf("after the first has ended: %v", err)
+		t.Fatalf("after the first cluster stopped: %v", err)
 	}
 	third.Close()
 }
@@ -56,7 +56,7 @@ func TestWhyANodeEnded(t *testing.T) {
 		}
 	}
 	if got := d.failure(&devNode{name: "n", log: "n.log", output: &logTee{}}).Error(); got != "n exited (log: n.log)" {
-		t.Errorf("of one that ended in good order: %s", got)
+		t.Errorf("after a clean exit: %s", got)
 	}
 }
 

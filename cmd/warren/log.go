@@ -68,7 +68,7 @@ func inspectLog(out io.Writer, folder string, verify, ranges bool) error {
 	return err
 }
 
-// verifyRest reads what a data directory has beside the log.
+// verifyRest verifies the stores of a data directory other than the log.
 func verifyRest(out io.Writer, folder string) error {
 	voted, err := stable.Verify(filepath.Join(folder, "groups.db"))
 	if err == nil {

@@ -134,7 +134,7 @@ func TestVerifyFindsDefinitionsThatNobodyHasRenewed(t *testing.T) {
 			t.Fatal(err)
 		}
 		if out, err := run("log", "verify", folder); err == nil || !strings.HasPrefix(err.Error(), "meta: ") {
-			t.Errorf("before anybody has filled them: %v\n%s", err, out)
+			t.Errorf("before resynchronization: %v\n%s", err, out)
 		}
 	}
 }
@@ -161,6 +161,6 @@ func TestLogCommandsFailOnDamage(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	if _, err := run("log", "inspect", t.TempDir()); err == nil {
-		t.Fatal("a folder without a log was explained")
+		t.Fatal("a directory without a log was accepted")
 	}
 }

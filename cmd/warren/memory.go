@@ -25,7 +25,8 @@ const garbageFloor = 64 << 20
 // memory limit. With less, garbage alone raises the alarm on a small node.
 const minHeadroom = 48 << 20
 
-// garbageLimit leaves a tenth of the watermark, and at least minHeadroom, for what the limit does not count.
+// garbageLimit returns the Go memory limit. It leaves a tenth of the watermark, and at least minHeadroom, for memory
+// that the Go runtime does not count.
 func garbageLimit(watermark uint64) int64 {
 	headroom := min(max(watermark/10, minHeadroom), watermark)
 	return int64(min(max(watermark-headroom, garbageFloor), math.MaxInt64))

@@ -18,7 +18,7 @@ import (
 // goroutines on one CPU at a time until it needs more. Blocking system calls still get threads of their own.
 const (
 	loadInterval  = 200 * time.Millisecond // aligned with the stall monitor, to share its wake-up
-	busyLoad      = 0.6                    // of one CPU; above it, the node uses all CPUs
+	busyLoad      = 0.6                    // share of one CPU above which the node uses all CPUs
 	calmIntervals = 3                      // consecutive intervals at or below busyLoad before it returns to one
 )
 
@@ -76,7 +76,7 @@ func adaptParallelism(ctx context.Context) error {
 	return err
 }
 
-// usage is what this process has used since its start.
+// usage is this process's resource use since it started.
 type usage struct {
 	cpu        time.Duration
 	blocksRead int64 // from disk, not from the page cache

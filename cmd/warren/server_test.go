@@ -51,8 +51,8 @@ func TestSpareMemoryIsGivenBackWhenItIsNotNeeded(t *testing.T) {
 
 // console signals when a given text is written to it.
 type console struct {
-	text  string
-	heard chan struct{}
+	text string
+	seen chan struct{}
 
 	mu  sync.Mutex
 	all strings.Builder
@@ -64,7 +64,7 @@ func (c *console) Write(b []byte) (int, error) {
 	before := strings.Contains(c.all.String(), c.text)
 	c.all.Write(b)
 	if !before && strings.Contains(c.all.String(), c.text) {
-		close(c.heard)
+		close(c.seen)
 	}
 	return len(b), nil
 }
@@ -116,7 +116,7 @@ func TestANodeRunsWithAUsersRabbitMQConf(t *testing.T) {
 		t.Error(got)
 	}
 	if b, err := os.ReadFile(pid); err != nil || string(b) != strconv.Itoa(os.Getpid()) {
-		t.Errorf("the process's number: %q, %v", b, err)
+		t.Errorf("PID file: %q, %v", b, err)
 	}
 	status, err := control.Get(ctx, data)
 	if err != nil {
@@ -125,7 +125,7 @@ func TestANodeRunsWithAUsersRabbitMQConf(t *testing.T) {
 	useAs(t, "amqp://app:p%23ss@"+status.AMQP+"/orders")
 	if c, err := amqp.Dial("amqp://guest:guest@" + status.AMQP + "/"); err == nil {
 		c.Close()
-		t.Error("guest is there, too")
+		t.Error("the user guest also exists")
 	}
 	client := control.NewClient(data)
 	level := control.Path("warren", "nodes", status.Name, "log", "level")
@@ -133,11 +133,11 @@ func TestANodeRunsWithAUsersRabbitMQConf(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := client.Put(ctx, level, map[string]string{"value": "loud"}); err == nil {
-		t.Error("a level that is none was set")
+		t.Error("an invalid log level was accepted")
 	}
 	stop()
 	if _, err := os.Stat(pid); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("its file is there after the end: %v", err)
+		t.Errorf("the PID file remains after shutdown: %v", err)
 	}
 	written, err := os.ReadFile(filepath.Join(dir, "rabbit.log"))
 	if err != nil || !strings.Contains(string(written), "Server startup complete") || strings.Contains(out.String(), "msg=stopped") {
@@ -177,7 +177,7 @@ func TestSetLogLevelChangesWhatIsLogged(t *testing.T) {
 	}
 	stop()
 	if got := out.String(); strings.Contains(got, "made-at-error") || !strings.Contains(got, "made-at-info") {
-		t.Errorf("want the virtual host that was made at the level info, and not the other:\n%s", got)
+		t.Errorf("want the virtual host that was created at log level info, and not the other:\n%s", got)
 	}
 }
 
@@ -220,7 +220,7 @@ func TestANackCountsAsADeliveryWithTheSemanticsOf42(t *testing.T) {
 // serve starts a node and returns when it is ready. The node runs until stop is called or the test ends.
 func serve(t *testing.T, flags ...string) (out *console, ctx context.Context, stop func()) {
 	t.Helper()
-	out = &console{text: "Server startup complete", heard: make(chan struct{})}
+	out = &console{text: "Server startup complete", seen: make(chan struct{})}
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() {
@@ -231,11 +231,11 @@ func serve(t *testing.T, flags ...string) (out *console, ctx context.Context, st
 		ended <- cmd.ExecuteContext(ctx)
 	}()
 	select {
-	case <-out.heard:
+	case <-out.seen:
 	case err := <-ended:
 		t.Fatalf("%v\n%s", err, out)
 	case <-time.After(time.Minute):
-		t.Fatalf("it does not start:\n%s", out)
+		t.Fatalf("the node did not start:\n%s", out)
 	}
 	stop = sync.OnceFunc(func() {
 		cancel()
@@ -290,7 +290,7 @@ func TestDefinitionsAreImportedOnce(t *testing.T) {
 		c.Close()
 		if c, err := amqp.Dial("amqp://guest:guest@" + status.AMQP + "/"); err == nil {
 			c.Close()
-			t.Error("guest is there, too")
+			t.Error("the user guest also exists")
 		}
 		stop()
 	}
