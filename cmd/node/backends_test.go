@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth/remote"
 )
 
-func TestBackendsAreMadeOnce(t *testing.T) {
+func TestEachAuthBackendIsCreatedOnce(t *testing.T) {
 	a := Auth{
 		Backends:    []Step{{Cached, Cached}, {HTTP, Internal}, {HTTP, HTTP}, {}},
 		Cache:       Cache{Of: Step{HTTP, Internal}},
@@ -38,7 +38,7 @@ func TestBackendsAreMadeOnce(t *testing.T) {
 	}
 }
 
-func TestBackendsThatCannotBeAsked(t *testing.T) {
+func TestInvalidAuthBackendsAreRejected(t *testing.T) {
 	for what, a := range map[string]Auth{
 		"resource server ID":    {Backends: []Step{{Internal, OAuth2}}},
 		"is invalid; use a URL": {Backends: []Step{{Cached, Cached}}, Cache: Cache{Of: Step{HTTP, Internal}}},

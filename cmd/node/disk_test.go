@@ -14,7 +14,7 @@ import (
 )
 
 // A message counts as one disk write per durable queue, regardless of replicas. Transient queues do not count.
-func TestEveryNodeTellsTheClustersDiskWrites(t *testing.T) {
+func TestEveryNodeReportsClusterWideDiskWrites(t *testing.T) {
 	check := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -45,7 +45,7 @@ func (h *logRecorder) count(begin string) (n int) {
 	return n
 }
 
-func TestTheFirstVirtualHostIsThatOfTheDefinitions(t *testing.T) {
+func TestImportedVHostsReplaceTheDefaultVHost(t *testing.T) {
 	for _, c := range []struct{ name, file, want string }{
 		{"they bring one", `{"vhosts":[{"name":"v"}],"queues":[{"vhost":"v","name":"q","durable":true,"arguments":{}}]}`, "v"},
 		{"they bring none", `{"queues":[{"vhost":"/","name":"q","durable":true,"arguments":{}}]}`, "/"},
@@ -61,7 +61,7 @@ func TestTheFirstVirtualHostIsThatOfTheDefinitions(t *testing.T) {
 }
 
 // Nodes that start together with the same definitions import them once, and every node sees them.
-func TestNodesThatStartAtOnceImportDefinitionsOnce(t *testing.T) {
+func TestNodesStartingTogetherImportDefinitionsOnce(t *testing.T) {
 	const file = `{"users":[{"name":"u","password_hash":"","tags":"administrator"}],"vhosts":[{"name":"/"}],"queues":[{"vhost":"/","name":"q","durable":true,"arguments":{}}]}`
 	log := &logRecorder{Handler: slog.NewTextHandler(io.Discard, nil)}
 	nodes := live.Start(t, node.Config{
@@ -81,7 +81,7 @@ func TestNodesThatStartAtOnceImportDefinitionsOnce(t *testing.T) {
 	}
 }
 
-func TestWhatTheConfigurationMakesIsAudited(t *testing.T) {
+func TestObjectsCreatedByConfigurationAreAudited(t *testing.T) {
 	given := node.NewVHosts{
 		Limits:   []node.VHostLimits{{Limits: map[string]int64{topology.MaxQueues: 9}}},
 		Policies: []node.VHostPolicy{{Policy: policy.Policy{Name: "p", Pattern: "", Definition: map[string]any{"max-length": int64(1)}}}},

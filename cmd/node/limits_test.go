@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestClientsLeaveFilesForTheLog(t *testing.T) {
+func TestConnectionLimitsFitTheOpenFileLimit(t *testing.T) {
 	for _, tc := range []struct {
 		files                   uint64
 		connections, handshakes int

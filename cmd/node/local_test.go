@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-func TestTheOverviewTellsHowTheNodeIsSet(t *testing.T) {
+func TestOverviewReportsNodeSettings(t *testing.T) {
 	n := live.Start(t, node.Config{First: node.First{QueueType: "quorum"}}, "n")[0]
 	client := control.NewClient(n.Dir)
 	var overview struct {

@@ -61,7 +61,7 @@ func TestD26TheLogIsPublished(t *testing.T) {
 	}
 }
 
-func TestNodesAloneMakeTheExchangeOfTheLog(t *testing.T) {
+func TestClientsCannotDeclareTheLogExchange(t *testing.T) {
 	n := live.Start(t, node.Config{}, "n")[0]
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPut, "http://"+n.HTTP+"/api/exchanges/%2F/amq.rabbitmq.log", strings.NewReader(`{"type":"topic","durable":true,"internal":true}`))
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 )
 
 // The metrics of connections and channels match the client's activity.
-func TestMetricsOfSingleClients(t *testing.T) {
+func TestPerConnectionAndPerChannelMetrics(t *testing.T) {
 	n := live.Start(t, node.Config{Metrics: "127.0.0.1:0"}, "n1")[0]
 	c, err := amqp.Dial("amqp://guest:guest@" + n.AMQP)
 	if err != nil {
@@ -61,7 +61,7 @@ func TestMetricsOfSingleClients(t *testing.T) {
 	}
 }
 
-func TestMetricsOfAStreamsConsumers(t *testing.T) {
+func TestStreamConsumerMetrics(t *testing.T) {
 	n := live.Start(t, node.Config{Metrics: "127.0.0.1:0"}, "n1")[0]
 	c, err := amqp.Dial("amqp://guest:guest@" + n.AMQP)
 	if err != nil {

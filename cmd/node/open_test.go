@@ -12,7 +12,7 @@ import (
 )
 
 // A node without its log, hard state or meta store would vote with incomplete state, so it refuses to start.
-func TestADataFolderThatLacksAPartIsRefused(t *testing.T) {
+func TestStartupWithMissingOrCorruptStores(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	led, complaint := 0, ""
 	run := func() error {

@@ -16,7 +16,7 @@ import (
 // A client loses its connection and redeclares its auto-delete queue through another node while the old queue is being
 // deleted. The new queue must survive. As in RabbitMQ, it is deleted only if the leader notices the old consumer's loss
 // between declare and consume. The client then gets an error and retries.
-func TestWhoConnectsAgainGetsAQueueThatStays(t *testing.T) {
+func TestAutoDeleteQueueRedeclaredAfterReconnectSurvives(t *testing.T) {
 	nodes := live.Start(t, node.Config{}, "a", "b", "c")
 	for _, durable := range []bool{true, false} {
 		name := "auto-" + strconv.FormatBool(durable)

@@ -15,7 +15,7 @@ import (
 )
 
 // A node without a cluster accepts no admin commands, so it must give up by itself.
-func TestANodeThatDoesNotFindTheClusterToJoinIsOnItsOwnAgain(t *testing.T) {
+func TestJoinTimeoutRestartsAsSingleNode(t *testing.T) {
 	var at [4]string
 	for i := range at {
 		var err error

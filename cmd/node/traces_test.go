@@ -15,7 +15,7 @@ import (
 )
 
 // A node with a collector exports spans that belong to the message's trace.
-func TestANodesSpansJoinTheTraceOfTheMessage(t *testing.T) {
+func TestSpansJoinTheMessageTrace(t *testing.T) {
 	endpoint, spans := tracetest.Collect(t)
 	n := live.Start(t, node.Config{Traces: endpoint}, "n1")[0]
 	c, err := amqp.Dial("amqp://guest:guest@" + n.AMQP)

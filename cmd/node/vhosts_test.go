@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-func TestAClusterBeginsWithWhatItsFirstVHostIsGiven(t *testing.T) {
+func TestVHostDefaultsApplyToTheFirstVHost(t *testing.T) {
 	prod, err := pattern.Compile("^prod-")
 	if err != nil {
 		t.Fatal(err)

@@ -43,7 +43,7 @@ func listeners(t testing.TB, n live.Node) map[string]string {
 	return at
 }
 
-func TestTheOverviewHasTheOptionsOfSockets(t *testing.T) {
+func TestOverviewReportsSocketOptions(t *testing.T) {
 	n := live.Start(t, node.Config{Sockets: node.Sockets{Backlog: 77, SendBuffer: 65536}}, "n1")[0]
 	r, err := http.Get("http://guest:guest@" + n.HTTP + "/api/overview")
 	if err != nil {
@@ -81,7 +81,7 @@ func TestTheOverviewHasTheOptionsOfSockets(t *testing.T) {
 	}
 }
 
-func TestHTTPSWantsClientsCertificatesAndTakesNewOnesOfItsOwn(t *testing.T) {
+func TestHTTPSVerifiesClientsAndReloadsItsCertificate(t *testing.T) {
 	ca, dir := tlstest.NewCA(t), t.TempDir()
 	files := tlsfiles.Files{
 		Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem"), CA: filepath.Join(dir, "ca.pem"), ClientCerts: tlsfiles.RequireClientCerts,
@@ -127,7 +127,7 @@ func TestHTTPSWantsClientsCertificatesAndTakesNewOnesOfItsOwn(t *testing.T) {
 }
 
 // Kubernetes probes must succeed even when idle clients hold all connections.
-func TestWhoAsksForNothingKeepsNobodyOut(t *testing.T) {
+func TestIdleHTTPClientsDoNotLockOutOthers(t *testing.T) {
 	n := live.Start(t, node.Config{Metrics: "127.0.0.1:0"}, "n1")[0]
 	at := listeners(t, n)
 	for _, c := range []struct {
@@ -163,7 +163,7 @@ func TestWhoAsksForNothingKeepsNobodyOut(t *testing.T) {
 	}
 }
 
-func TestMetricsMayBeForUsersAlone(t *testing.T) {
+func TestMetricsCanRequireAuthentication(t *testing.T) {
 	n := live.Start(t, node.Config{Metrics: "127.0.0.1:0", MetricsForUsers: true}, "n1")[0]
 	at := listeners(t, n)["http/prometheus"]
 	for url, want := range map[string]int{

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-func TestConfigCheckSaysAllThatIsWrong(t *testing.T) {
+func TestConfigCheckReportsAllErrors(t *testing.T) {
 	folder := t.TempDir()
 	for name, text := range map[string]string{"1.conf": "heart_beat = 1\nraft.data_dir = /x\n", "2.conf": "expect = 3\nframe_max = x\n", "3": "not read"} {
 		if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600); err != nil {

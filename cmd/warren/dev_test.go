@@ -16,7 +16,7 @@ type closer struct{ io.Writer }
 func (closer) Close() error { return nil }
 
 // Two clusters in one data directory would restart their nodes forever.
-func TestAFolderHasOneCluster(t *testing.T) {
+func TestDevLocksItsDataDirectory(t *testing.T) {
 	data := t.TempDir()
 	first, err := lockDataDir(data, "127.0.0.1:15772")
 	if err != nil {
@@ -39,7 +39,7 @@ func TestAFolderHasOneCluster(t *testing.T) {
 }
 
 // The exit reason comes from the process's own output, not from an earlier run's lines in the log file.
-func TestWhyANodeEnded(t *testing.T) {
+func TestDevReportsWhyANodeExited(t *testing.T) {
 	d := dev{out: io.Discard}
 	for wrote, want := range map[string]string{
 		"":                                    "n exited: killed (log: n.log)",

@@ -84,7 +84,7 @@ func run(args ...string) (string, error) {
 	return out.String(), err
 }
 
-func TestLogCommandsExplainAFolder(t *testing.T) {
+func TestLogCommandsDescribeADataDirectory(t *testing.T) {
 	folder := writeLog(t)
 	for _, of := range []string{folder, filepath.Join(folder, "log")} {
 		out, err := run("log", "inspect", "--ranges", of)
@@ -100,7 +100,7 @@ func TestLogCommandsExplainAFolder(t *testing.T) {
 	}
 }
 
-func TestVerifyFindsDamageBesideTheLog(t *testing.T) {
+func TestVerifyFindsCorruptionOutsideTheLog(t *testing.T) {
 	for file, want := range map[string]string{"groups.db": "groups.db: ", "meta/meta.db": "meta: ", "groups/3/snapshots/*/state.bin": "group 3: "} {
 		folder := writeLog(t)
 		found, err := filepath.Glob(filepath.Join(folder, file))
@@ -124,7 +124,7 @@ func TestVerifyFindsDamageBesideTheLog(t *testing.T) {
 }
 
 // A corrupt meta store is kept beside its replacement. The replacement counts once resynchronization has begun.
-func TestVerifyFindsDefinitionsThatNobodyHasRenewed(t *testing.T) {
+func TestVerifyReportsCorruptMetaStoreUntilResynchronized(t *testing.T) {
 	folder := writeLog(t)
 	if err := os.WriteFile(filepath.Join(folder, "meta", "meta.db"), make([]byte, 64<<10), 0o600); err != nil {
 		t.Fatal(err)
@@ -139,7 +139,7 @@ func TestVerifyFindsDefinitionsThatNobodyHasRenewed(t *testing.T) {
 	}
 }
 
-func TestLogCommandsFailOnDamage(t *testing.T) {
+func TestLogCommandsFailOnCorruption(t *testing.T) {
 	folder := writeLog(t)
 	name := filepath.Join(folder, "log", "0000000000000001.seg")
 	b, err := os.ReadFile(name)

@@ -30,7 +30,7 @@ func TestGarbageIsCollectedBeforeTheWatermark(t *testing.T) {
 	}
 }
 
-func TestSpareMemoryIsGivenBackWhenItIsNotNeeded(t *testing.T) {
+func TestUnneededSpareMemoryIsReleased(t *testing.T) {
 	for _, tt := range []struct {
 		name        string
 		live, spare uint64 // MB
@@ -100,7 +100,7 @@ log.file.level = debug
 log.dir = $(LOGS)
 `
 
-func TestANodeRunsWithAUsersRabbitMQConf(t *testing.T) {
+func TestNodeRunsWithATypicalRabbitMQConf(t *testing.T) {
 	dir := t.TempDir()
 	file, data := filepath.Join(dir, "rabbitmq.conf"), filepath.Join(dir, "data")
 	if err := os.WriteFile(file, []byte(usersConf), 0o600); err != nil {
@@ -146,7 +146,7 @@ func TestANodeRunsWithAUsersRabbitMQConf(t *testing.T) {
 }
 
 // A log rotation tool that cannot send a signal uses a command to reopen the log.
-func TestALogThatWasMovedAwayIsBegunAnew(t *testing.T) {
+func TestLogFileIsReopenedAfterRotation(t *testing.T) {
 	dir := t.TempDir()
 	file, data := filepath.Join(dir, "n.log"), filepath.Join(dir, "data")
 	_, ctx, stop := serve(t, "--config", "none", "--name", "n", "--data", data, "--listen", "127.0.0.1:0", "--log-file", file)
@@ -181,7 +181,7 @@ func TestSetLogLevelChangesWhatIsLogged(t *testing.T) {
 	}
 }
 
-func TestANackCountsAsADeliveryWithTheSemanticsOf42(t *testing.T) {
+func TestNackCountsAsDeliveryWithRabbitMQ42Semantics(t *testing.T) {
 	for semantics, left := range map[string]bool{"4.2": false, "4.3": true} {
 		t.Run(semantics, func(t *testing.T) {
 			must := func(err error) {

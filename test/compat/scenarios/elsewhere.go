@@ -77,7 +77,7 @@ func Elsewhere() map[string][]string {
 		"O10": {"cluster/membership TestNodesFindEachOtherThroughOneSeed", "cluster/membership TestSeedsAreResolved"},
 		"O11": {"test/proof restart", "test/sim TestAllStopAndStartInAnyOrder"},
 		"O13": {"cmd/logs TestSetLevelOverridesOutputLevels", "cmd/logs TestReopenAfterExternalRotation", "cmd/logs TestSyslog"},
-		"O14": {"broker/management TestLargeImportIsSearchableInTheAuditLog", "broker/protocol/amqp091 TestChangesAreTold", "cmd/node TestWhatTheConfigurationMakesIsAudited"},
+		"O14": {"broker/management TestLargeImportIsSearchableInTheAuditLog", "broker/protocol/amqp091 TestChangesAreTold", "cmd/node TestObjectsCreatedByConfigurationAreAudited"},
 		"O15": {"test/sim TestShovelsSurviveTheLossOfTheirNode", "test/sim TestAnExchangeLinkLosesNothingThroughFailuresAndPauses"},
 		"O16": {"cluster/security TestClientWithoutACertificateOrWithTLS12IsRefused", "test/proof stranger"},
 		"O17": {"broker/management TestReplicasOfQueues", "broker/management TestMessagesAreBrowsed", "cmd/ctl TestScripts"},

@@ -8,7 +8,7 @@ import (
 )
 
 // Without the response, the caller might send its stop command to another node.
-func TestANodeAnswersBeforeItEnds(t *testing.T) {
+func TestStopCommandRespondsBeforeShutdown(t *testing.T) {
 	response, responded := httptest.NewRecorder(), false
 	s := New(Config{
 		Plugins: http.NotFoundHandler(), Logger: slog.New(slog.DiscardHandler),
