@@ -87,7 +87,7 @@ func TestLeaderlessQueueCanBeDeleted(t *testing.T) {
 			t.Errorf("if-unused: %v, if-empty: %v", a, b)
 		}
 		if err := remove(false, false); err != nil || top.Queue("v", "q") != nil {
-			t.Errorf("%v, and it is there: %t", err, top.Queue("v", "q") != nil)
+			t.Errorf("%v, queue exists: %t", err, top.Queue("v", "q") != nil)
 		}
 	})
 }

@@ -51,7 +51,7 @@ func TestAQueueThatExpiresOutlivesItsLastConsumer(t *testing.T) {
 		t.Helper()
 		tell(q.ID)
 		if id, ok := d.unused.pop(); !ok || id != q.ID {
-			t.Fatalf("queue %d is not looked at", q.ID)
+			t.Fatalf("queue %d was not checked", q.ID)
 		}
 		d.unused.process(t.Context(), q.ID)
 	}

@@ -59,7 +59,7 @@ func TestReplicaAndGossipMetrics(t *testing.T) {
 		}
 	}
 	if strings.Contains(body, "silent") || strings.Contains(body, `"gone"`) || strings.Contains(body, `"self"`) {
-		t.Error("something is told of who has not answered")
+		t.Error("metrics are reported for a node that has not responded")
 	}
 	if t.Failed() {
 		t.Log(body)

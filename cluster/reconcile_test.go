@@ -92,11 +92,11 @@ func TestIdleGroupSkipsTheFullComparison(t *testing.T) {
 	r.differences(r.lastFullPass)
 	soon, later := r.lastFullPass.Add(reconcileEvery-time.Second), r.lastFullPass.Add(reconcileEvery)
 	if r.due(later) {
-		t.Error("a look is due, and nothing has happened since the last")
+		t.Error("a full comparison is due although nothing has changed")
 	}
 	use()
 	if r.due(soon) || !r.due(later) {
-		t.Errorf("in a group that is used a look is due soon: %v, later: %v", r.due(soon), r.due(later))
+		t.Errorf("in an active group a full comparison is due soon: %v, later: %v", r.due(soon), r.due(later))
 	}
 }
 

@@ -52,6 +52,6 @@ func TestThisMachineIsMeasured(t *testing.T) {
 		t.Errorf("free disk of two, of which one is full: %d, %v", free, err)
 	}
 	if _, err := NewMachine("/nowhere").DiskFree(); err == nil {
-		t.Error("the disk of a folder that is not there was measured")
+		t.Error("measuring a missing directory succeeded")
 	}
 }

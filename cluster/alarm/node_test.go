@@ -57,13 +57,13 @@ func locate(id queue.ID) (leader string, replicas []string, ok bool) {
 	return "", nil, false
 }
 
-func run(t *testing.T, g *gauge, test func(t *testing.T, a *Alarms, told *[]Kind)) {
+func run(t *testing.T, g *gauge, test func(t *testing.T, a *Alarms, sent *[]Kind)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		var told []Kind
+		var sent []Kind
 		a, err := New(Config{
 			Self: "self", Resources: g, Locate: locate, Logger: slog.New(slog.DiscardHandler),
-			Tell: func(k Kind) { told = append(told, k) },
+			Tell: func(k Kind) { sent = append(sent, k) },
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -72,7 +72,7 @@ func run(t *testing.T, g *gauge, test func(t *testing.T, a *Alarms, told *[]Kind
 		ended := make(chan error, 1)
 		go func() { ended <- a.Run(ctx) }()
 		synctest.Wait()
-		test(t, a, &told)
+		test(t, a, &sent)
 		cancel()
 		if err := <-ended; err != nil {
 			t.Error(err)
@@ -111,7 +111,7 @@ func TestTheAlarmComesBeforeAFastPublisherFillsASmallNode(t *testing.T) {
 
 func TestAlarmBlocksTheQueuesThatItsNodeLeads(t *testing.T) {
 	g := &gauge{used: 600, total: 1000, free: 50_000_000}
-	run(t, g, func(t *testing.T, a *Alarms, told *[]Kind) {
+	run(t, g, func(t *testing.T, a *Alarms, sent *[]Kind) {
 		for _, step := range []struct {
 			name       string
 			used, free uint64
@@ -121,7 +121,7 @@ func TestAlarmBlocksTheQueuesThatItsNodeLeads(t *testing.T) {
 			{"memory beyond", 601, 50_000_000, "low on memory"},
 			{"and disk below", 601, 49_999_999, "low on disk & memory"},
 			{"memory back, without hysteresis", 600, 49_999_999, "low on disk"},
-			{"all well", 1, 60_000_000, ""},
+			{"no alarm", 1, 60_000_000, ""},
 		} {
 			g.set(step.used, step.free)
 			second()
@@ -139,8 +139,8 @@ func TestAlarmBlocksTheQueuesThatItsNodeLeads(t *testing.T) {
 				t.Errorf("%s: of three queues one is here: %q", step.name, got)
 			}
 		}
-		if want := []Kind{Memory, Memory | Disk, Disk, None}; !reflect.DeepEqual(*told, want) {
-			t.Errorf("the others were told %v, want %v", *told, want)
+		if want := []Kind{Memory, Memory | Disk, Disk, None}; !reflect.DeepEqual(*sent, want) {
+			t.Errorf("the others were told %v, want %v", *sent, want)
 		}
 	})
 }
@@ -194,7 +194,7 @@ func TestBlockedPublisherRechecksWithinASecond(t *testing.T) {
 		a.Heard("a", Memory)
 		select {
 		case <-changed:
-			t.Error("the same word again woke who waits")
+			t.Error("a repeated alarm woke a waiter")
 		default:
 		}
 		<-changed
@@ -206,7 +206,7 @@ func TestBlockedPublisherRechecksWithinASecond(t *testing.T) {
 		select {
 		case <-changed:
 		default:
-			t.Error("nobody was told that the alarm is over")
+			t.Error("the end of the alarm woke no waiter")
 		}
 	})
 }

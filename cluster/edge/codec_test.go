@@ -35,7 +35,7 @@ func TestDeliveriesRoundTrip(t *testing.T) {
 	}
 	for n := range b {
 		if list, err := decodeDeliveries(b[:n]); err == nil && len(list) == len(sample()) {
-			t.Fatalf("%d of %d bytes decode as the whole", n, len(b))
+			t.Fatalf("a prefix of %d of %d bytes decodes as complete", n, len(b))
 		}
 	}
 }

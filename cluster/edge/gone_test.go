@@ -46,7 +46,7 @@ func TestSessionsOfADeadHomeNodeAreFreed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, log, home, gone := homeRig(t)
 		before := runtime.NumGoroutine()
-		o, h := &fates{told: make(map[uint64]error)}, &hold{}
+		o, h := &confirmRecorder{results: make(map[uint64]error)}, &hold{}
 		s, err := e.session(home)
 		if err != nil {
 			t.Fatal(err)
@@ -59,7 +59,7 @@ func TestSessionsOfADeadHomeNodeAreFreed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		wantBodies(t, "while it is there", h.take(), "m")
+		wantBodies(t, "while the home node is alive", h.take(), "m")
 
 		gone.Store(true)
 		time.Sleep(2 * followEvery)
@@ -75,9 +75,9 @@ func TestSessionsOfADeadHomeNodeAreFreed(t *testing.T) {
 		}
 		publishTo(t, s, o, 1)
 		time.Sleep(time.Second)
-		wantOutcomes(t, "to a queue that is no more", o, "ack", "ack")
+		wantOutcomes(t, "to a deleted queue", o, "ack", "ack")
 		if err := a.add(&subscription{a: a, id: 9, queue: 1, sink: h, state: subscribing}); !errors.Is(err, leader.ErrNoQueue) {
-			t.Errorf("a consumer of a queue that is no more: %v", err)
+			t.Errorf("a consumer of a deleted queue: %v", err)
 		}
 
 		gone.Store(false)
@@ -86,7 +86,7 @@ func TestSessionsOfADeadHomeNodeAreFreed(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
-		wantOutcomes(t, "when it is there after all", o, "ack", "ack", "ack")
+		wantOutcomes(t, "after the home node returned", o, "ack", "ack", "ack")
 		log.Locked(func(s *queue.State) {
 			if n := s.Queue(1).Messages(); n != 2 {
 				t.Errorf("%d messages in the queue, want 2: the first and the last", n)
@@ -107,7 +107,7 @@ func TestBlockedPublisherIsReleasedWhenItsSessionEnds(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		o, done := &fates{told: make(map[uint64]error)}, make(chan struct{})
+		o, done := &confirmRecorder{results: make(map[uint64]error)}, make(chan struct{})
 		go func() {
 			defer close(done)
 			for tag := range uint64(5) {
@@ -115,7 +115,7 @@ func TestBlockedPublisherIsReleasedWhenItsSessionEnds(t *testing.T) {
 			}
 		}()
 		time.Sleep(time.Second)
-		wantOutcomes(t, "while nobody answers", o, "", "", "", "", "")
+		wantOutcomes(t, "while the leader does not respond", o, "", "", "", "", "")
 		gone.Store(true)
 		time.Sleep(time.Second)
 		<-done
@@ -147,6 +147,6 @@ func TestTargetsOfDeletedQueuesAreNotCached(t *testing.T) {
 	}
 	e.ForgetAll()
 	if len(e.targets) != 0 {
-		t.Errorf("kept when the definitions come anew: %v", e.targets)
+		t.Errorf("still cached after a reset: %v", e.targets)
 	}
 }

@@ -35,7 +35,7 @@ func TestTransientDeadLettersBypassBlockedPublishes(t *testing.T) {
 			publish(queue.Message{Died: true, Moves: true, Hops: 1}, moved, tag)
 		}
 		if clients.count() > 4 || logged.count() != 0 {
-			t.Errorf("%d messages of clients and %d dead letters out of a log found room for four", clients.count(), logged.count())
+			t.Errorf("%d client messages and %d replicated dead letters fit in a budget for four", clients.count(), logged.count())
 		}
 		if moved.count() != 3 {
 			t.Errorf("%d of 3 dead letters out of memory were taken", moved.count())

@@ -32,25 +32,25 @@ func (d *defined) delete(id queue.ID) {
 	d.gone = append(d.gone, id)
 }
 
-// fates records the confirms that publishers receive.
-type fates struct {
-	mu   sync.Mutex
-	told map[uint64]error
+// confirmRecorder records the confirms that publishers receive.
+type confirmRecorder struct {
+	mu      sync.Mutex
+	results map[uint64]error
 }
 
-func (o *fates) Confirmed(tags []uint64, err error) {
+func (o *confirmRecorder) Confirmed(tags []uint64, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, tag := range tags {
-		o.told[tag] = err
+		o.results[tag] = err
 	}
 }
 
 // of returns the outcome of a message: "ack", "nack", or "" if there is none yet.
-func (o *fates) of(tag uint64) string {
+func (o *confirmRecorder) of(tag uint64) string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	switch err, ok := o.told[tag]; {
+	switch err, ok := o.results[tag]; {
 	case !ok:
 		return ""
 	case err == nil:
@@ -62,8 +62,8 @@ func (o *fates) of(tag uint64) string {
 	}
 }
 
-// dyingRig returns an edge with three queues: 1 is normal, 2 is sealed, and 3 is full.
-func dyingRig(t *testing.T) (*Edge, *defined, *fates) {
+// deletionRig returns an edge with three queues: 1 is normal, 2 is sealed, and 3 is full.
+func deletionRig(t *testing.T) (*Edge, *defined, *confirmRecorder) {
 	l, d := &local{}, &defined{}
 	log := transient.NewLog(1<<30, func([]queue.ID) {})
 	t.Cleanup(l.lead(log, leader.Config{}))
@@ -81,7 +81,7 @@ func dyingRig(t *testing.T) (*Edge, *defined, *fates) {
 	if _, err := e.Seal(t.Context(), 2, false, false); err != nil {
 		t.Fatal(err)
 	}
-	o := &fates{told: make(map[uint64]error)}
+	o := &confirmRecorder{results: make(map[uint64]error)}
 	for i, to := range [][]queue.ID{{1}, {2}, {1, 2}, {2, 3}} {
 		m := queue.Message{Body: []byte("m"), TTL: queue.NoTTL}
 		if err := e.Publish(t.Context(), to, &m, confirm.Receipt{Confirms: o, Tag: uint64(i)}); err != nil {
@@ -93,7 +93,7 @@ func dyingRig(t *testing.T) (*Edge, *defined, *fates) {
 	return e, d, o
 }
 
-func wantOutcomes(t *testing.T, when string, o *fates, want ...string) {
+func wantOutcomes(t *testing.T, when string, o *confirmRecorder, want ...string) {
 	t.Helper()
 	for tag, w := range want {
 		if got := o.of(uint64(tag)); got != w {
@@ -105,7 +105,7 @@ func wantOutcomes(t *testing.T, when string, o *fates, want ...string) {
 // A message published to a queue that is being deleted is confirmed once the queue is gone (compatibility row I4).
 func TestI4PublishToAQueueBeingDeletedIsConfirmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e, d, o := dyingRig(t)
+		e, d, o := deletionRig(t)
 		d.delete(2)
 		e.Forget(2)
 		synctest.Wait() // the edge's periodic check may be delivering the confirms
@@ -130,7 +130,7 @@ func TestI4PublishToAQueueBeingDeletedIsConfirmed(t *testing.T) {
 // A lagging node gets the definitions as a snapshot, which does not list the deleted queues.
 func TestDeletionIsDetectedWithoutANotification(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, d, o := dyingRig(t)
+		_, d, o := deletionRig(t)
 		d.delete(2)
 		time.Sleep(2 * followEvery)
 		wantOutcomes(t, "at its end", o, "ack", "ack", "ack", "nack")
@@ -140,7 +140,7 @@ func TestDeletionIsDetectedWithoutANotification(t *testing.T) {
 // If the deletion never completes, the messages are not confirmed.
 func TestPublishIsNackedIfTheDeletionDoesNotComplete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e, _, o := dyingRig(t)
+		e, _, o := deletionRig(t)
 		time.Sleep(deletionTimeout + 2*followEvery)
 		wantOutcomes(t, "when it stays", o, "ack", "nack", "nack", "nack")
 		if n := e.deletions.count + len(e.deletions.queues); n != 0 {
@@ -151,7 +151,7 @@ func TestPublishIsNackedIfTheDeletionDoesNotComplete(t *testing.T) {
 
 // The messages of channels without confirms do not hide the refusals of others.
 func TestNacksAreReportedAmongMessagesWithoutConfirms(t *testing.T) {
-	o := &fates{told: make(map[uint64]error)}
+	o := &confirmRecorder{results: make(map[uint64]error)}
 	complete([]confirm.Receipt{{}, {Confirms: o, Tag: 1}}, []int{0, 1}, nil)
 	wantOutcomes(t, "both refused", o, "", "nack")
 }

@@ -20,7 +20,7 @@ func TestQ7PublishesTimeOutWithoutALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, _ := newSlowRig(t)
 		r.stop()
-		o := &fates{told: make(map[uint64]error)}
+		o := &confirmRecorder{results: make(map[uint64]error)}
 		tag := uint64(0)
 		publish := func(mayFail ...bool) {
 			for _, may := range mayFail {
@@ -43,7 +43,7 @@ func TestQ7PublishesTimeOutWithoutALeader(t *testing.T) {
 		time.Sleep(time.Second)
 		r.stop = r.l.lead(r.log, leader.Config{})
 		time.Sleep(time.Second)
-		wantOutcomes(t, "once somebody leads", o, failed, "ack", failed, failed, "ack", failed, "ack", "ack")
+		wantOutcomes(t, "once there is a leader", o, failed, "ack", failed, failed, "ack", failed, "ack", "ack")
 		if got, want := r.stored(), []string{"1", "4", "6", "7"}; !slices.Equal(got, want) {
 			t.Errorf("the queue has %q, want %q", got, want)
 		}
@@ -67,7 +67,7 @@ func TestQ7BlockedPublishesTimeOutWithoutALeader(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.budget.limit = 1000
-		o := &fates{told: make(map[uint64]error)}
+		o := &confirmRecorder{results: make(map[uint64]error)}
 		for tag, may := range []bool{false, true, true} {
 			m := queue.Message{Body: make([]byte, 900), TTL: queue.NoTTL}
 			began := time.Now()
@@ -78,22 +78,22 @@ func TestQ7BlockedPublishesTimeOutWithoutALeader(t *testing.T) {
 				t.Errorf("message %d waited %v", tag, took)
 			}
 		}
-		wantOutcomes(t, "where there is no room", o, "", ErrUnanswered.Error(), ErrUnanswered.Error())
+		wantOutcomes(t, "with the budget exhausted", o, "", ErrUnanswered.Error(), ErrUnanswered.Error())
 		r.stop = r.l.lead(r.log, leader.Config{})
 		time.Sleep(time.Second)
-		wantOutcomes(t, "once somebody leads", o, "ack", ErrUnanswered.Error(), ErrUnanswered.Error())
+		wantOutcomes(t, "once there is a leader", o, "ack", ErrUnanswered.Error(), ErrUnanswered.Error())
 	})
 }
 
-// parting is a log that can store proposals without responding, like a leader that fails before it responds.
-type parting struct {
+// silentLog is a log that can store proposals without responding, like a leader that fails before it responds.
+type silentLog struct {
 	*slowLog
 	mu      sync.Mutex
 	on      bool
 	waiting []func([]queue.Answer, error)
 }
 
-func (l *parting) Propose(batch []byte, done func([]queue.Answer, error)) {
+func (l *silentLog) Propose(batch []byte, done func([]queue.Answer, error)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.on {
@@ -104,7 +104,7 @@ func (l *parting) Propose(batch []byte, done func([]queue.Answer, error)) {
 }
 
 // part starts to withhold responses, or fails the withheld ones as if the leader were lost.
-func (l *parting) part(on bool) {
+func (l *silentLog) part(on bool) {
 	l.mu.Lock()
 	waiting := l.waiting
 	l.on, l.waiting = on, nil
@@ -120,16 +120,16 @@ func TestQ7InFlightPublishesTimeOutAfterLeaderLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, slow := newSlowRig(t)
 		r.stop()
-		log := &parting{slowLog: slow}
+		log := &silentLog{slowLog: slow}
 		r.stop = r.l.lead(log, leader.Config{})
 		log.part(true)
-		o := &fates{told: make(map[uint64]error)}
+		o := &confirmRecorder{results: make(map[uint64]error)}
 		m := queue.Message{Body: []byte("m"), TTL: queue.NoTTL}
 		if err := r.edge.Publish(t.Context(), []queue.ID{rigQueue}, &m, confirm.Receipt{Confirms: o, MayFail: true}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		wantOutcomes(t, "while the leader is there", o, "")
+		wantOutcomes(t, "while the leader is connected", o, "")
 		r.l.set(nil)
 		log.part(false)
 		r.stop()
@@ -142,7 +142,7 @@ func TestQ7InFlightPublishesTimeOutAfterLeaderLoss(t *testing.T) {
 		if got := r.stored(); !slices.Equal(got, []string{"m"}) {
 			t.Errorf("the queue has %q", got)
 		}
-		wantOutcomes(t, "once somebody leads", o, ErrUnanswered.Error())
+		wantOutcomes(t, "once there is a leader", o, ErrUnanswered.Error())
 	})
 }
 
@@ -152,7 +152,7 @@ func TestBlockedPublishersStayInOrderWithASlowLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, slow := newSlowRig(t)
 		r.stop()
-		log := &parting{slowLog: slow}
+		log := &silentLog{slowLog: slow}
 		r.stop = r.l.lead(log, leader.Config{})
 		log.part(true)
 		s, err := r.edge.session(Target{Group: 1})
@@ -160,7 +160,7 @@ func TestBlockedPublishersStayInOrderWithASlowLeader(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.budget.limit = 1000
-		o := &fates{told: make(map[uint64]error)}
+		o := &confirmRecorder{results: make(map[uint64]error)}
 		var publishers sync.WaitGroup
 		for tag := range uint64(3) {
 			publishers.Go(func() {

@@ -20,8 +20,8 @@ import (
 
 var seed = flag.Int64("seed", 1, "of the faults")
 
-// shaky is a log that simulates leader changes. It may lose a batch before the append, or the response after it.
-type shaky struct {
+// flakyLog is a log that simulates leader changes. It may lose a batch before the append, or the response after it.
+type flakyLog struct {
 	*transient.Log
 	mu   sync.Mutex
 	rng  *rand.Rand
@@ -30,7 +30,7 @@ type shaky struct {
 
 var errShaken = errors.New("leadership lost")
 
-func (l *shaky) Propose(batch []byte, done func([]queue.Answer, error)) {
+func (l *flakyLog) Propose(batch []byte, done func([]queue.Answer, error)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch n := l.rng.Intn(10); {
@@ -137,7 +137,7 @@ func retry(t *testing.T, seed int64) {
 	const messages = 3_000
 	const q queue.ID = 5
 	l := &local{}
-	log := &shaky{rng: rand.New(rand.NewSource(seed)), Log: transient.NewLog(1<<30, func([]queue.ID) {})}
+	log := &flakyLog{rng: rand.New(rand.NewSource(seed)), Log: transient.NewLog(1<<30, func([]queue.ID) {})}
 	defer l.lead(log, leader.Config{})()
 	e := newEdge(t, l)
 	confirms := &tally{seen: make(map[uint64]int)}
@@ -182,13 +182,13 @@ func retry(t *testing.T, seed int64) {
 	})
 }
 
-// mortal is a log that rejects all proposals once it is stopped.
-type mortal struct {
+// stoppableLog is a log that rejects all proposals once it is stopped.
+type stoppableLog struct {
 	*transient.Log
 	over atomic.Bool
 }
 
-func (l *mortal) Propose(batch []byte, done func([]queue.Answer, error)) {
+func (l *stoppableLog) Propose(batch []byte, done func([]queue.Answer, error)) {
 	if l.over.Load() {
 		done(nil, leader.ErrNotLeading)
 		return
@@ -203,8 +203,8 @@ func TestPublishingContinuesAfterForcedRecovery(t *testing.T) {
 		e := newEdge(t, l)
 		confirms := &tally{seen: make(map[uint64]int)}
 		tag := uint64(0)
-		for life := range 3 {
-			log := &mortal{Log: transient.NewLog(1<<30, func([]queue.ID) {})}
+		for epoch := range 3 {
+			log := &stoppableLog{Log: transient.NewLog(1<<30, func([]queue.ID) {})}
 			publish := func() {
 				tag++
 				m := queue.Message{Body: fmt.Appendf(nil, "%d", tag), TTL: queue.NoTTL}
@@ -225,7 +225,7 @@ func TestPublishingContinuesAfterForcedRecovery(t *testing.T) {
 			stop()
 			log.Locked(func(s *queue.State) {
 				if q := s.Queue(5); confirms.count() != int(tag) || q == nil || q.Messages() != 10 {
-					t.Fatalf("life %d: %d of %d messages are confirmed, the queue has %+v", life, confirms.count(), tag, q)
+					t.Fatalf("epoch %d: %d of %d messages are confirmed, the queue has %+v", epoch, confirms.count(), tag, q)
 				}
 			})
 		}

@@ -26,7 +26,7 @@ func TestSettledWaitsForTheCommit(t *testing.T) {
 		short, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := s.Settled(short); !errors.Is(err, leader.ErrUnavailable) {
-			t.Fatalf("while nobody leads: %v", err)
+			t.Fatalf("without a leader: %v", err)
 		}
 		done := make(chan error, 1)
 		go func() { done <- s.Settled(t.Context()) }()

@@ -26,7 +26,7 @@ func TestStampedMessagesAreStoredOnceAcrossNodesAndLeaders(t *testing.T) {
 		random := rand.New(rand.NewSource(*seed))
 		for round := range rounds {
 			r.stop()
-			r.leadOver(&shaky{Log: r.log, rng: rand.New(rand.NewSource(random.Int63()))})
+			r.leadOver(&flakyLog{Log: r.log, rng: rand.New(rand.NewSource(random.Int63()))})
 			for n := range messages * (round + 1) / rounds {
 				m := queue.Message{Body: fmt.Append(nil, n), TTL: queue.NoTTL, Stamp: &queue.Stamp{Producer: queue.ProducerID{1}, Number: uint64(2 * n)}}
 				receipt := confirm.Receipt{Confirms: confirms, Tag: uint64(n)}

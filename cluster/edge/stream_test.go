@@ -39,13 +39,13 @@ func TestStreamConsumersSurviveALeaderChange(t *testing.T) {
 		r.lead()
 		time.Sleep(time.Second)
 		wantBodies(t, "none without credit", few.take())
-		wantBodies(t, "what came", all.take(), "6")
-		wantBodies(t, "also for who had nothing", late.take(), "6")
+		wantBodies(t, "the new message", all.take(), "6")
+		wantBodies(t, "a consumer without earlier deliveries", late.take(), "6")
 		slow.Settle(leader.Requeue, one(1)) // streams do not redeliver
 		slow.Settle(leader.Reject, one(2))
 		slow.Credit(2, 0)
 		time.Sleep(time.Second)
-		wantBodies(t, "it goes on", few.take(), "3", "4")
+		wantBodies(t, "delivery continues", few.take(), "3", "4")
 		for i := range 20 {
 			r.publish(fmt.Sprint(7 + i))
 			slow.Credit(1, 0)

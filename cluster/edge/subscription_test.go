@@ -146,7 +146,7 @@ func TestConsumersResumeAtTheNextLeader(t *testing.T) {
 		s.Settle(leader.Requeue, one(got[1].Seq))
 		s.Credit(1, 0)
 		time.Sleep(time.Second)
-		wantBodies(t, "what was requeued", h.take(), "2*")
+		wantBodies(t, "the requeued message", h.take(), "2*")
 		c, err := r.edge.Counts(t.Context(), rigQueue)
 		if err != nil || c != (leader.Counts{Ready: 1, Unacked: 2, Consumers: 1, Active: 1}) {
 			t.Fatalf("Counts = %+v, %v", c, err)
@@ -180,7 +180,7 @@ func TestAcknowledgementsAreBatched(t *testing.T) {
 		unacked("and both go", 1)
 		s.Settle(leader.Requeue, one(got[3].Seq))
 		synctest.Wait()
-		wantBodies(t, "what goes back does so at once", h.take(), "4*")
+		wantBodies(t, "a requeue is not delayed", h.take(), "4*")
 	})
 }
 
@@ -287,14 +287,14 @@ func TestRedeliveredUnseenMessageStaysWithItsConsumer(t *testing.T) {
 		s.Settle(leader.Ack, one(got[1].Seq)) // blocks the commit notifications of later settlements
 		s.Settle(leader.Unseen, one(got[0].Seq))
 		s.Credit(1, 0)
-		wantBodies(t, "again, behind 2", h.take(), "1*")
+		wantBodies(t, "redelivered after 2", h.take(), "1*")
 		_, other := r.subscribe(5)
 		r.breakLink()
 		time.Sleep(time.Second)
-		wantBodies(t, "for nobody else", other.take())
+		wantBodies(t, "no other consumer gets it", other.take())
 		log.hold(false)
 		time.Sleep(time.Second)
-		wantBodies(t, "for nobody else", other.take())
+		wantBodies(t, "no other consumer gets it", other.take())
 		s.Settle(leader.Ack, one(got[0].Seq))
 		time.Sleep(time.Second)
 		if c, err := r.edge.Counts(t.Context(), rigQueue); err != nil || c.Ready != 0 || c.Unacked != 0 {
@@ -343,7 +343,7 @@ func TestFailedDeliveryCountsOnceAcrossALeaderChange(t *testing.T) {
 		got := h.take()
 		log.hold(true)
 		s.Settle(leader.Fail, one(got[0].Seq))
-		wantBodies(t, "while nobody knows", h.take())
+		wantBodies(t, "while the outcome is unknown", h.take())
 		r.change()
 		again := h.take()
 		wantBodies(t, "at the next leader", again, "1*")
@@ -422,7 +422,7 @@ func TestReleasedWaitsForTheLeader(t *testing.T) {
 		brief, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := s.Released(brief); !errors.Is(err, leader.ErrUnavailable) {
-			t.Errorf("before the leader has heard of it: %v", err)
+			t.Errorf("before the leader has processed it: %v", err)
 		}
 		goOn()
 		if err := s.Released(t.Context()); err != nil {

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// adopted tracks a test disk's compacted entries and ingested bodies.
-type adopted struct {
+// ingested tracks a test disk's compacted entries and ingested bodies.
+type ingested struct {
 	mu    sync.Mutex
 	gone  map[uint64]bool
 	count int
@@ -18,25 +18,25 @@ type adopted struct {
 	full  bool
 }
 
-func (a *adopted) fill(full bool) {
+func (a *ingested) fill(full bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.full = full
 }
 
-func (a *adopted) drop() {
+func (a *ingested) drop() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	clear(a.gone)
 }
 
-// reclaiming is a group's log that compacts synchronously, on request.
-type reclaiming struct {
+// compactingLog is a group's log that compacts synchronously, on request.
+type compactingLog struct {
 	*log.Group
-	*adopted
+	*ingested
 }
 
-func (r *reclaiming) StoreLogs(logs []*raft.Log) error {
+func (r *compactingLog) StoreLogs(logs []*raft.Log) error {
 	r.mu.Lock()
 	full := r.full
 	r.mu.Unlock()
@@ -46,29 +46,29 @@ func (r *reclaiming) StoreLogs(logs []*raft.Log) error {
 	return r.Group.StoreLogs(logs)
 }
 
-func (r *reclaiming) isGone(index uint64) bool {
+func (r *compactingLog) isGone(index uint64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.gone[index]
 }
 
-func (r *reclaiming) Payload(index uint64) ([]byte, bool, error) {
+func (r *compactingLog) Payload(index uint64) ([]byte, bool, error) {
 	if r.isGone(index) {
 		return nil, false, raft.ErrLogNotFound
 	}
 	return r.Group.Payload(index)
 }
 
-func (r *reclaiming) Body(index uint64) (uint64, []byte, error) {
+func (r *compactingLog) Body(index uint64) (uint64, []byte, error) {
 	if r.isGone(index) {
 		return 0, nil, raft.ErrLogNotFound
 	}
 	return r.Group.Body(index)
 }
 
-func (r *reclaiming) Has(index uint64) bool { return !r.isGone(index) && r.Group.Has(index) }
+func (r *compactingLog) Has(index uint64) bool { return !r.isGone(index) && r.Group.Has(index) }
 
-func (r *reclaiming) Adopt(index, term uint64, payload []byte) error {
+func (r *compactingLog) Adopt(index, term uint64, payload []byte) error {
 	r.mu.Lock()
 	r.count++
 	r.bytes += len(payload)
@@ -76,15 +76,15 @@ func (r *reclaiming) Adopt(index, term uint64, payload []byte) error {
 	return r.Group.Adopt(index, term, payload)
 }
 
-func (r *reclaiming) SetLive(l log.Live) {
+func (r *compactingLog) SetLive(l log.Live) {
 	r.mu.Lock()
 	r.live = l
 	r.mu.Unlock()
 	r.Group.SetLive(l)
 }
 
-// reclaim discards all released entries that are not live.
-func (r *reclaiming) reclaim() (n int) {
+// compact discards all released entries that are not live.
+func (r *compactingLog) compact() (n int) {
 	first, err := r.FirstIndex()
 	if err != nil {
 		return 0

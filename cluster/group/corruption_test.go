@@ -22,7 +22,7 @@ func TestFlippedBitIsRepairedByTheOthers(t *testing.T) {
 	for seed := range uint64(16) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				w := often(newWorld(t))
+				w := frequentSnapshots(newWorld(t))
 				ps := w.startThree()
 				l := awaitLeading(t, ps)
 				mustPropose(t, l, configure)
@@ -89,7 +89,7 @@ func TestUnreadableEndOfTheLogIsRepairedByTheOthers(t *testing.T) {
 		broken = w.start(broken.id, three...)
 		time.Sleep(time.Minute)
 		if broken.reopened() != nil || rest[1].leads.Load() > 0 {
-			t.Fatal("it votes with what is left of its log")
+			t.Fatal("the replica votes with an incomplete log")
 		}
 		ps = []*process{w.start(rest[0].id, three...), rest[1], broken}
 		await(t, "an empty replica", time.Minute, func() bool { return broken.reopened() != nil })
@@ -124,8 +124,8 @@ func TestNewGroupStartsDespiteEarlierLogCorruption(t *testing.T) {
 		}
 		ps := w.startThree()
 		for _, p := range ps {
-			if damaged := p.host.Damaged(); len(damaged) > 0 {
-				t.Fatalf("%s: %v", p.id, damaged)
+			if corrupt := p.host.Damaged(); len(corrupt) > 0 {
+				t.Fatalf("%s: %v", p.id, corrupt)
 			}
 		}
 		l := awaitLeading(t, ps)
@@ -155,7 +155,7 @@ func TestPossiblyLostGroupIsNotBootstrappedAgain(t *testing.T) {
 		broken = w.start(broken.id, three...)
 		time.Sleep(time.Minute)
 		if len(broken.host.Damaged()) != 1 || rest[1].leads.Load() > 0 {
-			t.Error("it votes, and has forgotten what it voted for")
+			t.Error("the replica votes although it has lost its votes")
 		}
 		ps = []*process{w.start(rest[0].id, three...), rest[1], broken}
 		await(t, "an empty replica", time.Minute, func() bool { return broken.reopened() != nil })
@@ -181,7 +181,7 @@ func TestOnlyReplicaIsRetriedAfterAReadError(t *testing.T) {
 		p = w.start(p.id, three[0])
 		time.Sleep(time.Minute)
 		if p.reopened() != nil || len(p.host.Damaged()) != 1 {
-			t.Fatalf("damaged: %v", p.host.Damaged())
+			t.Fatalf("corrupt: %v", p.host.Damaged())
 		}
 		p.kill()
 		w.disks[p.id].fs = well
@@ -262,7 +262,7 @@ func TestCorruptEntryIsNeverApplied(t *testing.T) {
 				w.disks[broken.id].snapshots.clear() // drop the snapshot taken at shutdown
 				broken = w.start(broken.id, three...)
 				if broken.group == nil {
-					t.Fatal("the replica was damaged at its start")
+					t.Fatal("the replica was corrupt at its start")
 				}
 				flipBody(t, w.disks[broken.id]) // Raft has read the log, and rereads it to apply it once there is a majority
 				ps = []*process{broken}

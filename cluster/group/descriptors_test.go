@@ -58,7 +58,7 @@ func TestReplicasWaitForADescriptor(t *testing.T) {
 		awaitLeading(t, ps)
 		awaitEqual(t, ps)
 		if f := short.host.Figures(); f.Rebuilt+uint64(f.Damaged) > 0 {
-			t.Errorf("%d replicas were rebuilt, %d are damaged", f.Rebuilt, f.Damaged)
+			t.Errorf("%d replicas were rebuilt, %d are corrupt", f.Rebuilt, f.Damaged)
 		}
 		if got := bodies(t, short); len(got) != 61 {
 			t.Errorf("%d messages of 61", len(got))
@@ -89,7 +89,7 @@ func TestDescriptorShortageDoesNotMarkAReplicaCorrupt(t *testing.T) {
 		disk := w.disks[short.id].fs
 		disk.FailOpens(syscall.EMFILE)
 		if err := short.host.Ensure(theGroup, three); err == nil || len(short.host.Damaged()) > 0 {
-			t.Errorf("ensure: %v, damaged: %v", err, short.host.Damaged())
+			t.Errorf("ensure: %v, corrupt: %v", err, short.host.Damaged())
 		}
 		disk.FailOpens(nil)
 		if err := short.host.Ensure(theGroup, three); err != nil {
@@ -106,7 +106,7 @@ func TestDescriptorShortageDoesNotMarkAReplicaCorrupt(t *testing.T) {
 // If Raft cannot open the newest snapshot, it falls back to an older one, and then misses the entries released since.
 func TestDescriptorShortageDoesNotRestoreAnOlderSnapshot(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := often(newWorld(t))
+		w := frequentSnapshots(newWorld(t))
 		ps := w.startThree()
 		l := awaitLeading(t, ps)
 		mustPropose(t, l, configure)
@@ -118,22 +118,22 @@ func TestDescriptorShortageDoesNotRestoreAnOlderSnapshot(t *testing.T) {
 		if err := short.host.Retire(theGroup); err != nil {
 			t.Fatal(err)
 		}
-		shelf := w.disks[short.id].snapshots
-		taken, _ := shelf.List()
+		snapshotStore := w.disks[short.id].snapshots
+		taken, _ := snapshotStore.List()
 		if first := firstIndex(t, short); len(taken) < 2 || first <= taken[1].Index+1 {
 			t.Fatalf("%d snapshots, and a log from %d on", len(taken), first)
 		}
-		shelf.mu.Lock()
-		shelf.opened = 0
-		shelf.refuse = func(opened int) error {
+		snapshotStore.mu.Lock()
+		snapshotStore.opened = 0
+		snapshotStore.refuse = func(opened int) error {
 			if opened == 2 { // the first open succeeded
 				return syscall.EMFILE
 			}
 			return nil
 		}
-		shelf.mu.Unlock()
+		snapshotStore.mu.Unlock()
 		if err := short.host.Ensure(theGroup, three); !errors.Is(err, syscall.EMFILE) || len(short.host.Damaged()) > 0 {
-			t.Errorf("ensure: %v, damaged: %v", err, short.host.Damaged())
+			t.Errorf("ensure: %v, corrupt: %v", err, short.host.Damaged())
 		}
 		if err := short.host.Ensure(theGroup, three); err != nil {
 			t.Fatal(err)

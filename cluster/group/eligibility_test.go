@@ -84,7 +84,7 @@ func TestNoTransferIsTriedToAnIneligibleNode(t *testing.T) {
 		if left := l.host.HandOver(t.Context()); left != 0 {
 			t.Errorf("%d leaderships are left", left)
 		}
-		await(t, "leading where somebody takes it", 5*time.Second, func() bool { return to.leads.Load() == 1 })
+		await(t, "leadership on an eligible node", 5*time.Second, func() bool { return to.leads.Load() == 1 })
 	})
 }
 

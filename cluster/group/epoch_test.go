@@ -17,7 +17,7 @@ import (
 func TestForcedRecoveryRestoresAGroup(t *testing.T) {
 	for _, empty := range []bool{false, true} {
 		bubble(t, func(t *testing.T) {
-			w := often(newWorld(t))
+			w := frequentSnapshots(newWorld(t))
 			ps := w.startThree()
 			l := awaitLeading(t, ps)
 			mustPropose(t, l, configure)
@@ -25,42 +25,42 @@ func TestForcedRecoveryRestoresAGroup(t *testing.T) {
 				paced(t, l, padded(i))
 			}
 			awaitEqual(t, ps)
-			heir := without(ps, l)[0]
-			cut(w.network, heir)
+			source := without(ps, l)[0]
+			cut(w.network, source)
 			for i := uint64(31); i <= 40; i++ {
 				mustPropose(t, l, padded(i))
 			}
-			lost := without(ps, heir)
+			lost := without(ps, source)
 			for _, p := range lost {
 				p.kill()
 			}
 			w.network.HealAll()
 			time.Sleep(time.Minute)
-			if heir.leads.Load() > 0 {
+			if source.leads.Load() > 0 {
 				t.Fatal("one of three leads")
 			}
 
-			life := Life{Number: 1, Heir: heir.id, Empty: empty}
+			epoch := Life{Number: 1, Heir: source.id, Empty: empty}
 			begin := func(ps ...*process) {
-				w.live(life, ps...)
+				w.live(epoch, ps...)
 				for _, p := range ps {
 					if err := p.host.Ensure(theGroup, three); err != nil {
 						t.Fatal(err)
 					}
 				}
 			}
-			begin(heir)
-			awaitLeading(t, []*process{heir})
-			heir.group = heir.reopened()
+			begin(source)
+			awaitLeading(t, []*process{source})
+			source.group = source.reopened()
 			first, want := uint64(31), 31
 			if empty {
 				first, want = 1, 1
 			}
-			mustPropose(t, heir, padded(first))
-			if got := bodies(t, heir); len(got) != want {
+			mustPropose(t, source, padded(first))
+			if got := bodies(t, source); len(got) != want {
 				t.Fatalf("%d messages, want %d", len(got), want)
 			}
-			heir.group.Locked(func(s *queue.State) {
+			source.group.Locked(func(s *queue.State) {
 				if next := s.Queue(theQueue).NextSeq(); next < 1<<44 {
 					t.Errorf("a message has the number %d, which one that was lost may have", next-1)
 				}
@@ -69,14 +69,14 @@ func TestForcedRecoveryRestoresAGroup(t *testing.T) {
 			back := []*process{w.start(lost[0].id, three...), w.start(lost[1].id, three...)}
 			old := awaitLeading(t, back)
 			mustPropose(t, old, padded(41))
-			if s := heir.group.Status(); s.Leader != heir.id || s.Term != peer.FirstTerm(1)+1 {
-				t.Errorf("who is of an earlier life has disturbed the leader: %+v", s)
+			if s := source.group.Status(); s.Leader != source.id || s.Term != peer.FirstTerm(1)+1 {
+				t.Errorf("a replica from an earlier recovery epoch disturbed the leader: %+v", s)
 			}
 			if old.group.Lives() != true {
 				t.Error("they know already")
 			}
 			begin(back...)
-			ps = append(back, heir)
+			ps = append(back, source)
 			reconcile(t, ps, three...)
 			awaitEqual(t, ps)
 			for _, p := range ps {
@@ -84,15 +84,15 @@ func TestForcedRecoveryRestoresAGroup(t *testing.T) {
 					t.Errorf("%s has %d messages, want %d", p.id, len(got), want)
 				}
 				if d := p.host.Damaged(); len(d) > 0 {
-					t.Errorf("%s has damaged replicas: %v", p.id, d)
+					t.Errorf("%s has corrupt replicas: %v", p.id, d)
 				}
 			}
 
 			// The recovery source has no special role afterward: any replica may fail.
-			heir.kill()
+			source.kill()
 			l = awaitLeading(t, back)
 			mustPropose(t, l, padded(first+1))
-			ps = append(back, w.start(heir.id, three...))
+			ps = append(back, w.start(source.id, three...))
 			awaitEqual(t, ps)
 		})
 	}
@@ -108,23 +108,23 @@ func TestCorruptReplicaDuringForcedRecovery(t *testing.T) {
 		mustPropose(t, l, configure)
 		mustPropose(t, l, numbered(1))
 		awaitEqual(t, ps)
-		broken, heir := without(ps, l)[0], without(ps, l)[1]
+		broken, source := without(ps, l)[0], without(ps, l)[1]
 		l.kill()
 		if err := broken.host.Rebuild(theGroup, errFlipped); err != nil {
 			t.Fatal(err)
 		}
 		w.live(Life{Number: 1, Heir: broken.id}, broken)
 		time.Sleep(time.Minute)
-		if broken.reopened() != nil || !slices.Equal([]uint64{1}, bodies(t, heir)) {
-			t.Fatal("a damaged replica was opened, or made void, though the group was to go on with it")
+		if broken.reopened() != nil || !slices.Equal([]uint64{1}, bodies(t, source)) {
+			t.Fatal("a corrupt recovery source was opened or wiped")
 		}
-		w.live(Life{Number: 2, Heir: heir.id}, broken, heir)
-		if err := heir.host.Ensure(theGroup, nil); err != nil {
+		w.live(Life{Number: 2, Heir: source.id}, broken, source)
+		if err := source.host.Ensure(theGroup, nil); err != nil {
 			t.Fatal(err)
 		}
 		await(t, "an empty replica", time.Minute, func() bool { return broken.reopened() != nil })
-		ps = []*process{heir, broken}
-		reconcile(t, ps, heir.id, broken.id)
+		ps = []*process{source, broken}
+		reconcile(t, ps, source.id, broken.id)
 		awaitEqual(t, ps)
 		if got := bodies(t, broken); !slices.Equal(got, []uint64{1}) {
 			t.Errorf("messages %v", got)
@@ -144,9 +144,9 @@ func TestRecoverySourceThatNeverStartsCanBeReplaced(t *testing.T) {
 		awaitEqual(t, ps)
 		dead, next, other := without(ps, l)[0], without(ps, l)[1], l
 		dead.kill()
-		ensure := func(life Life) {
+		ensure := func(epoch Life) {
 			t.Helper()
-			w.live(life, next, other)
+			w.live(epoch, next, other)
 			for _, p := range []*process{next, other} {
 				if err := p.host.Ensure(theGroup, nil); err != nil {
 					t.Fatal(err)
@@ -156,10 +156,10 @@ func TestRecoverySourceThatNeverStartsCanBeReplaced(t *testing.T) {
 		ensure(Life{Number: 1, Heir: dead.id})
 		time.Sleep(time.Minute)
 		if next.reopened() != nil || other.reopened() != nil {
-			t.Fatal("replicas of an earlier life are open")
+			t.Fatal("replicas from an earlier recovery epoch are open")
 		}
 		ensure(Life{Number: 2, Heir: next.id})
-		await(t, "the second heir", time.Minute, func() bool { return next.reopened() != nil })
+		await(t, "the second recovery source", time.Minute, func() bool { return next.reopened() != nil })
 		next.group = next.reopened()
 		awaitLeading(t, []*process{next})
 		if got := bodies(t, next); !slices.Equal(got, []uint64{1}) {
@@ -207,12 +207,12 @@ func TestLaggingRecoverySourceDropsMessagesWithoutBodies(t *testing.T) {
 		"an entry is missing":  func(e Entries, index uint64) Entries { return hiding{e, index} },
 		"a message is missing": func(e Entries, index uint64) Entries { return thinned{e, index} },
 	} {
-		t.Run(name, func(t *testing.T) { bubble(t, func(t *testing.T) { heirThatLagged(t, wrap) }) })
+		t.Run(name, func(t *testing.T) { bubble(t, func(t *testing.T) { recoverFromLaggingSource(t, wrap) }) })
 	}
 }
 
-func heirThatLagged(t *testing.T, wrap func(Entries, uint64) Entries) {
-	w := often(newWorld(t))
+func recoverFromLaggingSource(t *testing.T, wrap func(Entries, uint64) Entries) {
+	w := frequentSnapshots(newWorld(t))
 	ps := w.startThree()
 	l := awaitLeading(t, ps)
 	mustPropose(t, l, configure)
@@ -233,12 +233,12 @@ func heirThatLagged(t *testing.T, wrap func(Entries, uint64) Entries) {
 	}
 	w.wrap = func(_ string, e Entries) Entries { return wrap(e, entry) }
 	w.live(Life{Number: 1, Heir: ps[0].id}, ps[0])
-	heir := w.start(ps[0].id)
-	awaitLeading(t, []*process{heir})
-	if got := bodies(t, heir); len(got) != 99 || slices.Contains(got, 5) {
+	source := w.start(ps[0].id)
+	awaitLeading(t, []*process{source})
+	if got := bodies(t, source); len(got) != 99 || slices.Contains(got, 5) {
 		t.Errorf("messages %v", got)
 	}
-	if d := heir.host.Damaged(); len(d) > 0 {
-		t.Errorf("it is damaged: %v", d)
+	if d := source.host.Damaged(); len(d) > 0 {
+		t.Errorf("it is corrupt: %v", d)
 	}
 }

@@ -47,7 +47,7 @@ func TestResultsArriveInProposalOrder(t *testing.T) {
 				t.Errorf("%s: %d messages, in order: %v", p.id, len(got), slices.IsSorted(got))
 			}
 			if p.touched.Load() == 0 {
-				t.Errorf("%s: nobody heard of what was applied", p.id)
+				t.Errorf("%s: Applied was not called", p.id)
 			}
 		}
 	})

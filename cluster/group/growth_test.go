@@ -25,7 +25,7 @@ func TestLogSizeTriggersASnapshot(t *testing.T) {
 			}
 			g.taken(g.now(), 0)
 			if kept := int64(entries-released) * size; kept < limits.Trailing || kept > limits.Trailing*9/8 {
-				t.Errorf("entries of %d bytes: %d bytes are kept behind it, want %d", size, kept, limits.Trailing)
+				t.Errorf("entries of %d bytes: %d trailing bytes are kept, want %d", size, kept, limits.Trailing)
 			}
 		}
 	})

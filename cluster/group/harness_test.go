@@ -37,24 +37,24 @@ const (
 type disk struct {
 	fs        *memfs.FS
 	stable    *raft.InmemStore
-	snapshots *shelf
-	adopted   *adopted
+	snapshots *snapshotStore
+	ingested  *ingested
 }
 
 func newDisk(seed uint64) *disk {
-	return &disk{fs: memfs.New(seed), stable: raft.NewInmemStore(), snapshots: &shelf{}, adopted: &adopted{gone: make(map[uint64]bool)}}
+	return &disk{fs: memfs.New(seed), stable: raft.NewInmemStore(), snapshots: &snapshotStore{}, ingested: &ingested{gone: make(map[uint64]bool)}}
 }
 
 // world is a network with nodes that host groups.
 type world struct {
-	t         testing.TB
-	network   *memconn.Network
-	disks     map[string]*disk
-	epochs    uint64
-	mu        sync.Mutex
-	preferred string
-	yielding  []string        // nodes that all others know to be ineligible
-	lives     map[string]Life // the group's recovery epoch, as each node knows it
+	t              testing.TB
+	network        *memconn.Network
+	disks          map[string]*disk
+	epochs         uint64
+	mu             sync.Mutex
+	preferred      string
+	ineligible     []string        // nodes that all others know to be ineligible
+	recoveryEpochs map[string]Life // the group's recovery epoch, as each node knows it
 
 	limits   SnapshotLimits
 	rate     int64 // snapshot transfer rate
@@ -89,18 +89,18 @@ func (w *world) prefer(id string) {
 func (w *world) live(l Life, ps ...*process) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.lives == nil {
-		w.lives = make(map[string]Life)
+	if w.recoveryEpochs == nil {
+		w.recoveryEpochs = make(map[string]Life)
 	}
 	for _, p := range ps {
-		w.lives[p.id] = l
+		w.recoveryEpochs[p.id] = l
 	}
 }
 
 func (w *world) yield(ids ...string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.yielding = ids
+	w.ineligible = ids
 }
 
 // entries is an in-memory log for benchmarks. It ingests nothing and deletes released entries.
@@ -128,31 +128,31 @@ func (e entries) Adopted() bool                      { return false }
 func (e entries) SetLive(log.Live)                   {}
 func (e entries) Hold() *log.Hold                    { return nil }
 
-// shelf keeps snapshots in memory.
-type shelf struct {
+// snapshotStore keeps snapshots in memory.
+type snapshotStore struct {
 	mu     sync.Mutex
-	taken  []*shelved // newest first
+	taken  []*storedSnapshot // newest first
 	last   int
 	refuse func(opened int) error // if set, can make Open fail
 	broken error                  // error that writing a snapshot returns
 	opened int
 }
 
-type shelved struct {
+type storedSnapshot struct {
 	meta raft.SnapshotMeta
 	data []byte
 }
 
-func (s *shelf) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, cIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
+func (s *snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, cIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.last++
-	return &shelfSink{shelf: s, shelved: shelved{meta: raft.SnapshotMeta{
+	return &shelfSink{snapshotStore: s, storedSnapshot: storedSnapshot{meta: raft.SnapshotMeta{
 		Version: v, ID: fmt.Sprint(s.last), Index: index, Term: term, Configuration: c, ConfigurationIndex: cIndex,
 	}}}, nil
 }
 
-func (s *shelf) List() (list []*raft.SnapshotMeta, err error) {
+func (s *snapshotStore) List() (list []*raft.SnapshotMeta, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, t := range s.taken {
@@ -162,7 +162,7 @@ func (s *shelf) List() (list []*raft.SnapshotMeta, err error) {
 	return list, nil
 }
 
-func (s *shelf) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.opened++; s.refuse != nil {
@@ -179,15 +179,15 @@ func (s *shelf) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return nil, nil, errors.New("no such snapshot")
 }
 
-func (s *shelf) clear() {
+func (s *snapshotStore) clear() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.taken = nil
 }
 
 type shelfSink struct {
-	shelf *shelf
-	shelved
+	snapshotStore *snapshotStore
+	storedSnapshot
 	over bool
 }
 
@@ -199,10 +199,10 @@ func (k *shelfSink) Cancel() error {
 }
 
 func (k *shelfSink) Write(b []byte) (int, error) {
-	k.shelf.mu.Lock()
-	defer k.shelf.mu.Unlock()
-	if k.shelf.broken != nil {
-		return 0, k.shelf.broken
+	k.snapshotStore.mu.Lock()
+	defer k.snapshotStore.mu.Unlock()
+	if k.snapshotStore.broken != nil {
+		return 0, k.snapshotStore.broken
 	}
 	k.data = append(k.data, b...)
 	return len(b), nil
@@ -214,11 +214,11 @@ func (k *shelfSink) Close() error {
 	}
 	k.over = true
 	k.meta.Size = int64(len(k.data))
-	k.shelf.mu.Lock()
-	defer k.shelf.mu.Unlock()
-	done := k.shelved
-	k.shelf.taken = append([]*shelved{&done}, k.shelf.taken...)
-	k.shelf.taken = k.shelf.taken[:min(2, len(k.shelf.taken))]
+	k.snapshotStore.mu.Lock()
+	defer k.snapshotStore.mu.Unlock()
+	done := k.storedSnapshot
+	k.snapshotStore.taken = append([]*storedSnapshot{&done}, k.snapshotStore.taken...)
+	k.snapshotStore.taken = k.snapshotStore.taken[:min(2, len(k.snapshotStore.taken))]
 	return nil
 }
 
@@ -307,7 +307,7 @@ func (w *world) start(id string, initial ...string) *process {
 			if w.sockets {
 				return entries{raft.NewInmemStore()}, nil
 			}
-			e := &reclaiming{Group: shared.Group(g), adopted: d.adopted}
+			e := &compactingLog{Group: shared.Group(g), ingested: d.ingested}
 			if w.wrap != nil {
 				return w.wrap(id, e), nil
 			}
@@ -330,7 +330,7 @@ func (w *world) start(id string, initial ...string) *process {
 				return log.ErrNoSpace
 			}
 			d.snapshots.clear()
-			d.adopted.drop()
+			d.ingested.drop()
 			return shared.DropGroup(id)
 		},
 		Lead: func(ctx context.Context, _ *Group, _ uint64) {
@@ -349,7 +349,7 @@ func (w *world) start(id string, initial ...string) *process {
 		Life: func(uint64) Life {
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			return w.lives[id]
+			return w.recoveryEpochs[id]
 		},
 		Queues: func(uint64) []queue.ID { return []queue.ID{theQueue} },
 		Preferred: func(uint64) string {
@@ -360,7 +360,7 @@ func (w *world) start(id string, initial ...string) *process {
 		Yields: func(id string) bool {
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			return slices.Contains(w.yielding, id)
+			return slices.Contains(w.ineligible, id)
 		},
 		Logger: quiet,
 	})

@@ -26,7 +26,7 @@ func TestOlderVersionStopsItsReplicaAndKeepsItsData(t *testing.T) {
 			mustPropose(t, l, numbered(i))
 		}
 		if r := propose(t, l, queue.EncodeCommands(queue.Level{Level: level.Known + 1})); !errors.Is(r.err, level.ErrUnknown) {
-			t.Fatalf("an older build proposes a newer level: %v", r.err)
+			t.Fatalf("an older version proposes a newer level: %v", r.err)
 		}
 		awaitEqual(t, ps)
 		before, last := hash(l), l.group.raft.LastIndex()
@@ -40,7 +40,7 @@ func TestOlderVersionStopsItsReplicaAndKeepsItsData(t *testing.T) {
 			t.Fatalf("the entry is answered with %v", future.Response())
 		}
 		if r := propose(t, l, numbered(6)); r.err == nil {
-			t.Error("what follows is confirmed")
+			t.Error("a later entry was confirmed")
 		}
 		open := func(p *process) bool {
 			_, ok := p.host.Group(theGroup)
@@ -53,7 +53,7 @@ func TestOlderVersionStopsItsReplicaAndKeepsItsData(t *testing.T) {
 		time.Sleep(10 * time.Second) // they must stay closed
 		for _, p := range ps {
 			if len(p.host.Damaged()) > 0 || hash(p) != before {
-				t.Errorf("%s: damaged %v, state %x, was %x", p.id, p.host.Damaged(), hash(p), before)
+				t.Errorf("%s: corrupt %v, state %x, was %x", p.id, p.host.Damaged(), hash(p), before)
 			}
 			if open(p) {
 				continue
@@ -70,7 +70,7 @@ func TestOlderVersionStopsItsReplicaAndKeepsItsData(t *testing.T) {
 			}
 		}
 		l.stop()
-		ended := slices.IndexFunc(w.disks[l.id].snapshots.taken, func(s *shelved) bool { return s.meta.Index > last })
+		ended := slices.IndexFunc(w.disks[l.id].snapshots.taken, func(s *storedSnapshot) bool { return s.meta.Index > last })
 		if ended >= 0 {
 			t.Error("a snapshot says that the level is applied")
 		}
@@ -79,15 +79,15 @@ func TestOlderVersionStopsItsReplicaAndKeepsItsData(t *testing.T) {
 
 // A snapshot from a newer version does not count as corruption, so the replica is not rebuilt.
 func TestSnapshotFromANewerVersionIsNotCorruption(t *testing.T) {
-	damaged, unknown := make(chan error, 1), make(chan error, 1)
+	corrupt, unknown := make(chan error, 1), make(chan error, 1)
 	f := newFSM(theGroup, entries{raft.NewInmemStore()}, newGrowth(SnapshotLimits{}.withDefaults(), func(uint64, uint64) {}), new(log.Times),
-		func(uint64, []queue.ID) {}, func(err error) { damaged <- err }, func(err error) { unknown <- err })
+		func(uint64, []queue.ID) {}, func(err error) { corrupt <- err }, func(err error) { unknown <- err })
 	f.ApplyBatch([]*raft.Log{{Index: 2, Data: configure}})
 	taken, err := f.Snapshot()
 	if err != nil {
 		t.Fatal(err)
 	}
-	sink := &shelfSink{shelf: &shelf{}}
+	sink := &shelfSink{snapshotStore: &snapshotStore{}}
 	if err := taken.Persist(sink); err != nil {
 		t.Fatal(err)
 	}
@@ -99,11 +99,11 @@ func TestSnapshotFromANewerVersionIsNotCorruption(t *testing.T) {
 	if !errors.Is(err, level.ErrUnknown) || !strings.Contains(err.Error(), "a snapshot was written at level") {
 		t.Fatalf("refused with %v", err)
 	}
-	if len(damaged) > 0 || len(unknown) != 1 {
-		t.Errorf("%d times damaged, %d unknown", len(damaged), len(unknown))
+	if len(corrupt) > 0 || len(unknown) != 1 {
+		t.Errorf("%d times corrupt, %d unknown", len(corrupt), len(unknown))
 	}
 	if answer := f.Apply(&raft.Log{Index: 3, Data: numbered(1)}); !errors.Is(answer.(error), level.ErrUnknown) {
-		t.Errorf("an entry behind it is answered with %v", answer)
+		t.Errorf("a later entry has the result %v", answer)
 	}
 	if _, err := f.Snapshot(); !errors.Is(err, level.ErrUnknown) {
 		t.Errorf("a snapshot of it: %v", err)

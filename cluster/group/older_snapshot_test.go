@@ -10,7 +10,7 @@ import (
 // A follower keeps its acknowledged entries, however long its disk stays full.
 func TestFollowerWithoutSpaceKeepsItsLog(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := often(newWorld(t))
+		w := frequentSnapshots(newWorld(t))
 		ps := w.startThree()
 		l := awaitLeading(t, ps)
 		mustPropose(t, l, configure)
@@ -20,13 +20,13 @@ func TestFollowerWithoutSpaceKeepsItsLog(t *testing.T) {
 		awaitEqual(t, ps)
 		full := without(ps, l)[0]
 		last := full.group.raft.LastIndex()
-		w.disks[full.id].adopted.fill(true)
+		w.disks[full.id].ingested.fill(true)
 		mustPropose(t, l, padded(101))
 		time.Sleep(10 * time.Minute)
 		if now, err := logOf(full).LastIndex(); err != nil || now != last {
 			t.Errorf("its log ends with entry %d, %v; it was %d", now, err, last)
 		}
-		w.disks[full.id].adopted.fill(false)
+		w.disks[full.id].ingested.fill(false)
 		mustPropose(t, l, padded(102))
 		time.Sleep(15 * time.Second) // longer than Raft's maximum backoff
 		awaitEqual(t, ps)
@@ -35,24 +35,24 @@ func TestFollowerWithoutSpaceKeepsItsLog(t *testing.T) {
 
 // A partitioned leader has uncommitted entries that extend beyond the snapshot that it later receives.
 func TestDeposedLeaderWithALongTailFollows(t *testing.T) {
-	anew := 0
+	reopens := 0
 	for range 4 {
 		bubble(t, func(t *testing.T) {
 			if deposed(t) {
-				anew++
+				reopens++
 			}
 		})
 	}
-	if anew == 0 {
+	if reopens == 0 {
 		t.Error("no snapshot replaced the end of a log")
 	}
 }
 
 // deposed lets a partitioned leader with a long uncommitted tail return. It reports whether the replica was reopened,
 // which happens if the snapshot arrives before any entry truncates the tail.
-func deposed(t *testing.T) (anew bool) {
+func deposed(t *testing.T) (wasReopened bool) {
 	t.Helper()
-	w := often(newWorld(t))
+	w := frequentSnapshots(newWorld(t))
 	ps := w.startThree()
 	old := awaitLeading(t, ps)
 	mustPropose(t, old, configure)
@@ -79,7 +79,7 @@ func deposed(t *testing.T) (anew bool) {
 		g := old.reopened()
 		return g != nil && g.raft.LastIndex() < tail
 	})
-	anew = old.reopened() != old.group
+	wasReopened = old.reopened() != old.group
 	old.group = old.reopened()
 	awaitEqual(t, ps)
 	if got := bodies(t, old); len(got) != 150 {
@@ -88,5 +88,5 @@ func deposed(t *testing.T) (anew bool) {
 	mustPropose(t, l, padded(151))
 	w.prefer(old.id)
 	await(t, "leading", time.Minute, func() bool { return old.leads.Load() == 1 })
-	return anew
+	return wasReopened
 }

@@ -87,7 +87,7 @@ func crash(p *process) {
 	p.w.disks[p.id].snapshots.broken = errors.New("power cut")
 	p.w.disks[p.id].snapshots.mu.Unlock()
 	p.kill()
-	p.w.disks[p.id].snapshots = &shelf{}
+	p.w.disks[p.id].snapshots = &snapshotStore{}
 }
 
 func restartAll(t *testing.T, w *world) (ps []*process) {
@@ -122,17 +122,17 @@ func TestEachReplicaRepairsADifferentRecord(t *testing.T) {
 }
 
 // compactedCopies serves entries as if compaction had kept only their second message.
-type compactedCopies struct{ *reclaiming }
+type compactedCopies struct{ *compactingLog }
 
 func (c compactedCopies) Body(index uint64) (uint64, []byte, error) {
-	term, payload, err := c.reclaiming.Body(index)
+	term, payload, err := c.compactingLog.Body(index)
 	return term, queue.Thin(payload, []uint32{1}), err
 }
 
 func TestRepairFromACopyThatWasCompactedDifferently(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
-		w.wrap = func(_ string, e Entries) Entries { return compactedCopies{e.(*reclaiming)} }
+		w.wrap = func(_ string, e Entries) Entries { return compactedCopies{e.(*compactingLog)} }
 		ps, l := repairWorld(t, w, three...)
 		mustPropose(t, l, settle(3, 3))
 		awaitEqual(t, ps)

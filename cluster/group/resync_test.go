@@ -48,7 +48,7 @@ func TestReplicaIsDispensableWhileTheOthersAreHealthy(t *testing.T) {
 		alive := func(id string) bool { return id != gone }
 		for _, p := range ps {
 			if !p.host.Spares(theGroup, alive) {
-				t.Errorf("%s is not spared by two that are well", p.id)
+				t.Errorf("%s is indispensable despite two healthy replicas", p.id)
 			}
 		}
 		rest[0].stop()
@@ -69,7 +69,7 @@ func TestOnlyReplicaIsNeverDispensable(t *testing.T) {
 		p := newWorld(t).start("a@1", "a@1")
 		awaitLeading(t, []*process{p})
 		if p.host.Spares(theGroup, func(string) bool { return true }) {
-			t.Error("it is spared by nobody")
+			t.Error("the only replica counts as dispensable")
 		}
 	})
 }
@@ -79,7 +79,7 @@ func TestCorruptReplicaIsRebuilt(t *testing.T) {
 	for _, who := range []string{"follower", "leader"} {
 		t.Run(who, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				w := often(newWorld(t))
+				w := frequentSnapshots(newWorld(t))
 				ps := w.startThree()
 				l := awaitLeading(t, ps)
 				mustPropose(t, l, configure)
@@ -97,13 +97,13 @@ func TestCorruptReplicaIsRebuilt(t *testing.T) {
 					t.Fatal(err)
 				}
 				if broken.reopened() != nil {
-					t.Error("the damaged replica is still open")
+					t.Error("the corrupt replica is still open")
 				}
 				l = awaitLeading(t, rest)
 				mustPropose(t, l, padded(151))
 				await(t, "an empty replica", time.Minute, func() bool { return broken.reopened() != nil })
 				if f := broken.host.Figures(); f.Damaged != 0 || f.Rebuilt != 1 {
-					t.Errorf("%d replicas are damaged, %d were rebuilt", f.Damaged, f.Rebuilt)
+					t.Errorf("%d replicas are corrupt, %d were rebuilt", f.Damaged, f.Rebuilt)
 				}
 				reconcile(t, ps, three...)
 				awaitEqual(t, ps)
@@ -149,7 +149,7 @@ func TestReplicaRecoversFromLostVotes(t *testing.T) {
 	for name, replicas := range map[string][]string{"three": three, "alone": three[:1]} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				w := often(newWorld(t))
+				w := frequentSnapshots(newWorld(t))
 				w.replicas = replicas
 				var ps []*process
 				for _, id := range replicas {
@@ -172,7 +172,7 @@ func TestReplicaRecoversFromLostVotes(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				err = errors.Join(VotesLost(forgetful.id, d.stable, &reclaiming{Group: shared.Group(theGroup), adopted: d.adopted}, d.snapshots), shared.Close())
+				err = errors.Join(VotesLost(forgetful.id, d.stable, &compactingLog{Group: shared.Group(theGroup), ingested: d.ingested}, d.snapshots), shared.Close())
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -213,9 +213,9 @@ func TestRecoveryEpochSurvivesTheLossOfVotesAndLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	step, err := storedNumber(stable, keyDiscardStep)
-	life, err2 := storedNumber(stable, keyEpoch)
-	if step != stepMarked || life != 2 || err != nil || err2 != nil {
-		t.Errorf("step %d, life %d, %v, %v", step, life, err, err2)
+	epoch, err2 := storedNumber(stable, keyEpoch)
+	if step != stepMarked || epoch != 2 || err != nil || err2 != nil {
+		t.Errorf("step %d, recovery epoch %d, %v, %v", step, epoch, err, err2)
 	}
 }
 
@@ -240,7 +240,7 @@ func TestCorruptReplicaDoesNotVote(t *testing.T) {
 		w.network.HealAll()
 		time.Sleep(time.Minute)
 		if behind.leads.Load() > 0 || broken.reopened() != nil {
-			t.Fatalf("a group goes on without its messages: led %d, open %v", behind.leads.Load(), broken.reopened() != nil)
+			t.Fatalf("a group serves without its messages: led %d, open %v", behind.leads.Load(), broken.reopened() != nil)
 		}
 		// It does not vote after a restart either.
 		broken.kill()
@@ -250,7 +250,7 @@ func TestCorruptReplicaDoesNotVote(t *testing.T) {
 			t.Fatal("it votes after a restart")
 		}
 		if err := broken.host.Damaged()[theGroup]; err == nil {
-			t.Error("it is not listed as damaged")
+			t.Error("it is not listed as corrupt")
 		}
 		ps = []*process{w.start(l.id, three...), broken, behind}
 		awaitLeading(t, []*process{ps[0], behind})
@@ -268,7 +268,7 @@ func TestCorruptReplicaDoesNotVote(t *testing.T) {
 func TestRebuildResumesAfterACrash(t *testing.T) {
 	for _, step := range []uint64{stepMarked, stepRemoved, stepWiped} {
 		bubble(t, func(t *testing.T) {
-			w := often(newWorld(t))
+			w := frequentSnapshots(newWorld(t))
 			ps := w.startThree()
 			l := awaitLeading(t, ps)
 			mustPropose(t, l, configure)
@@ -305,7 +305,7 @@ func TestRebuildResumesAfterACrash(t *testing.T) {
 
 func TestDiscardedReplicaLeavesNothing(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := often(newWorld(t))
+		w := frequentSnapshots(newWorld(t))
 		ps := w.startThree()
 		l := awaitLeading(t, ps)
 		mustPropose(t, l, configure)
@@ -366,7 +366,7 @@ func TestUnusableDataIsRebuilt(t *testing.T) {
 	for name, damage := range ways {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				w := often(newWorld(t))
+				w := frequentSnapshots(newWorld(t))
 				ps := w.startThree()
 				l := awaitLeading(t, ps)
 				mustPropose(t, l, configure)

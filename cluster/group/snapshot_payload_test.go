@@ -19,7 +19,7 @@ func TestAnotherLeaderSendsAllBodies(t *testing.T) {
 		}
 		again := c.Receive(3)
 		if have := again.Have(); have != 100 {
-			t.Errorf("the same leader goes on behind %d", have)
+			t.Errorf("the same leader resumes after %d", have)
 		}
 		if err := again.Adopt(200, 2, make([]byte, 1)); err != nil {
 			t.Fatal(err)
@@ -29,7 +29,7 @@ func TestAnotherLeaderSendsAllBodies(t *testing.T) {
 			t.Fatal(err)
 		}
 		if have := other.Have(); have != p.group.fsm.position() {
-			t.Errorf("another leader goes on behind %d", have)
+			t.Errorf("another leader resumes after %d", have)
 		}
 	})
 }
@@ -38,7 +38,7 @@ func TestAnotherLeaderSendsAllBodies(t *testing.T) {
 // send the snapshot before it has applied its own log.
 func TestRestartedLeaderSendsASnapshotBeforeItCanCommit(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := often(newWorld(t))
+		w := frequentSnapshots(newWorld(t))
 		ps := w.startThree()
 		l := awaitLeading(t, ps)
 		mustPropose(t, l, configure)
@@ -52,13 +52,13 @@ func TestRestartedLeaderSendsASnapshotBeforeItCanCommit(t *testing.T) {
 		paced(t, l, settle(1, 40)) // after the last snapshot
 		awaitEqual(t, rest)
 		for _, p := range rest {
-			if logOf(p).reclaim() < 5 {
-				t.Fatal("nothing is reclaimed")
+			if logOf(p).compact() < 5 {
+				t.Fatal("nothing was compacted")
 			}
-			shelf := w.disks[p.id].snapshots
-			taken := slices.Clone(shelf.taken)
+			snapshotStore := w.disks[p.id].snapshots
+			taken := slices.Clone(snapshotStore.taken)
 			p.kill()
-			shelf.taken = taken // drop the snapshot taken at shutdown
+			snapshotStore.taken = taken // drop the snapshot taken at shutdown
 		}
 		ps = []*process{w.start(l.id, three...), w.start(away.id, three...)}
 		l = awaitLeading(t, ps)

@@ -16,8 +16,8 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// often lowers the limits, so that snapshots are taken and sent after a few entries.
-func often(w *world) *world {
+// frequentSnapshots lowers the limits, so that snapshots are taken and sent after a few entries.
+func frequentSnapshots(w *world) *world {
 	w.limits = SnapshotLimits{Bytes: 8 << 10, Entries: 40, Trailing: 2 << 10, TrailingHeld: 1 << 20}
 	return w
 }
@@ -42,7 +42,7 @@ func settle(first, last uint64) []byte {
 	return queue.EncodeCommands(queue.Settle{Queue: theQueue, Kind: queue.Ack, Ranges: []queue.Range{{First: first, Last: last}}, Bytes: queue.UnknownBytes})
 }
 
-func logOf(p *process) *reclaiming { return p.group.entries.(*reclaiming) }
+func logOf(p *process) *compactingLog { return p.group.entries.(*compactingLog) }
 
 func firstIndex(t testing.TB, p *process) uint64 {
 	t.Helper()
@@ -56,7 +56,7 @@ func firstIndex(t testing.TB, p *process) uint64 {
 // Raft releases the entries before a snapshot, except for the trailing bytes. Unsettled messages stay readable.
 func TestSnapshotsReleaseTheLog(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := often(newWorld(t))
+		w := frequentSnapshots(newWorld(t))
 		ps := w.startThree()
 		l := awaitLeading(t, ps)
 		mustPropose(t, l, configure)
@@ -73,7 +73,7 @@ func TestSnapshotsReleaseTheLog(t *testing.T) {
 			if kept := last - first; kept > 100 || kept < 5 {
 				t.Errorf("%s keeps %d entries of %d", p.id, kept, last)
 			}
-			if n := logOf(p).reclaim(); n < 600 {
+			if n := logOf(p).compact(); n < 600 {
 				t.Errorf("%s reclaims %d entries", p.id, n)
 			}
 			if got := bodies(t, p); !slices.Equal(got, []uint64{1}) {
@@ -111,7 +111,7 @@ func TestIdleGroupReleasesItsLog(t *testing.T) {
 
 func TestIdleGroupTakesNoSnapshots(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := often(newWorld(t))
+		w := frequentSnapshots(newWorld(t))
 		ps := w.startThree()
 		l := awaitLeading(t, ps)
 		mustPropose(t, l, configure)
@@ -130,7 +130,7 @@ func TestFollowerThatLagsGetsSnapshotAndBodies(t *testing.T) {
 	for _, wiped := range []bool{false, true} {
 		t.Run(fmt.Sprintf("wiped %v", wiped), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				w := often(newWorld(t))
+				w := frequentSnapshots(newWorld(t))
 				ps := w.startThree()
 				l := awaitLeading(t, ps)
 				mustPropose(t, l, queue.EncodeCommands(queue.Configure{Queue: theQueue, Settings: queue.Settings{VHost: "/", Name: "q", DeadLetters: true}}))
@@ -153,7 +153,7 @@ func TestFollowerThatLagsGetsSnapshotAndBodies(t *testing.T) {
 				mustPropose(t, l, settle(200, 210))
 				awaitEqual(t, without(ps, away))
 				time.Sleep(time.Second)
-				logOf(l).reclaim()
+				logOf(l).compact()
 				if wiped {
 					delete(w.disks, away.id)
 				}
@@ -199,7 +199,7 @@ func TestFollowerThatLagsGetsSnapshotAndBodies(t *testing.T) {
 	}
 }
 
-func (r *reclaiming) first() uint64 {
+func (r *compactingLog) first() uint64 {
 	first, _ := r.FirstIndex()
 	return first
 }
@@ -208,7 +208,7 @@ func (r *reclaiming) first() uint64 {
 // the receiver does not serve until it has applied the settlement.
 func TestBodyCompactedAfterTheSnapshotIsOmitted(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := often(newWorld(t))
+		w := frequentSnapshots(newWorld(t))
 		ps := w.startThree()
 		l := awaitLeading(t, ps)
 		mustPropose(t, l, configure)
@@ -229,8 +229,8 @@ func TestBodyCompactedAfterTheSnapshotIsOmitted(t *testing.T) {
 			through, _ = s.Queue(theQueue).Lookup(40)
 		})
 		mustPropose(t, l, settle(1, 40)) // after the snapshot
-		if logOf(l).reclaim() < 5 {
-			t.Fatal("nothing is reclaimed")
+		if logOf(l).compact() < 5 {
+			t.Fatal("nothing was compacted")
 		}
 		if again, _ := w.disks[l.id].snapshots.List(); again[0].Index != snapshotted {
 			t.Fatalf("a newer snapshot than up to %d", snapshotted)
@@ -260,7 +260,7 @@ func TestBodyCompactedAfterTheSnapshotIsOmitted(t *testing.T) {
 // the snapshot account for them.
 func TestRestartAfterCompactingMessagesLiveInTheSnapshot(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := often(newWorld(t))
+		w := frequentSnapshots(newWorld(t))
 		ps := w.startThree()
 		l := awaitLeading(t, ps)
 		mustPropose(t, l, configure)
@@ -271,8 +271,8 @@ func TestRestartAfterCompactingMessagesLiveInTheSnapshot(t *testing.T) {
 		paced(t, l, settle(1, 40))
 		awaitEqual(t, ps)
 		for _, p := range ps {
-			if logOf(p).reclaim() < 5 {
-				t.Fatal("nothing is reclaimed")
+			if logOf(p).compact() < 5 {
+				t.Fatal("nothing was compacted")
 			}
 			p.kill()
 		}
@@ -285,7 +285,7 @@ func TestRestartAfterCompactingMessagesLiveInTheSnapshot(t *testing.T) {
 				t.Errorf("%s has %d messages of 61", p.id, len(got))
 			}
 			if n := len(p.host.Damaged()); n > 0 {
-				t.Errorf("%s calls %d replicas damaged", p.id, n)
+				t.Errorf("%s calls %d replicas corrupt", p.id, n)
 			}
 		}
 	})
@@ -294,7 +294,7 @@ func TestRestartAfterCompactingMessagesLiveInTheSnapshot(t *testing.T) {
 // A leader that lacks the body of an unsettled message does not serve. Its replica is rebuilt.
 func TestLeaderWithoutABodyIsRebuilt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := often(newWorld(t))
+		w := frequentSnapshots(newWorld(t))
 		ps := w.startThree()
 		l := awaitLeading(t, ps)
 		mustPropose(t, l, configure)
@@ -302,7 +302,7 @@ func TestLeaderWithoutABodyIsRebuilt(t *testing.T) {
 			paced(t, l, padded(i))
 		}
 		awaitEqual(t, ps)
-		w.disks[l.id].adopted.gone[20] = true
+		w.disks[l.id].ingested.gone[20] = true
 		w.prefer(l.id)
 		l.kill()
 		broken := w.start(l.id, three...)
@@ -323,7 +323,7 @@ func TestLeaderWithoutABodyIsRebuilt(t *testing.T) {
 // A restored state is rejected if bodies of unsettled messages are missing.
 func TestStateWithoutItsBodiesIsRefused(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := often(newWorld(t))
+		w := frequentSnapshots(newWorld(t))
 		p := w.start("a@1", "a@1")
 		awaitLeading(t, []*process{p})
 		mustPropose(t, p, configure)
@@ -350,7 +350,7 @@ func TestStateWithoutItsBodiesIsRefused(t *testing.T) {
 			return other, other.Restore(reader(state.Bytes()))
 		}
 		if _, err := restore(0); err != nil {
-			t.Errorf("whole: %v", err)
+			t.Errorf("complete: %v", err)
 		}
 		entries.mu.Lock()
 		entries.gone[50] = true
@@ -360,7 +360,7 @@ func TestStateWithoutItsBodiesIsRefused(t *testing.T) {
 		}
 		settledLater, err := restore(f.position() + 2)
 		if err != nil {
-			t.Errorf("settled by what follows: %v", err)
+			t.Errorf("settled by later entries: %v", err)
 		}
 		if by := settledLater.settledBy(); by != f.position()+2 || settledLater.needs(50) || !settledLater.needs(51) {
 			t.Errorf("it would tell a follower that all it lacks is settled by entry %d", by)
@@ -372,15 +372,15 @@ func TestStateWithoutItsBodiesIsRefused(t *testing.T) {
 func TestAFailingDiskStopsTheHost(t *testing.T) {
 	for _, broken := range []error{syscall.EIO, syscall.ENOSPC} {
 		bubble(t, func(t *testing.T) {
-			w := often(newWorld(t))
+			w := frequentSnapshots(newWorld(t))
 			ps := w.startThree()
 			l := awaitLeading(t, ps)
 			mustPropose(t, l, configure)
 			other := without(ps, l)[0]
-			shelf := w.disks[other.id].snapshots
-			shelf.mu.Lock()
-			shelf.broken = &fs.PathError{Op: "write", Path: "state.bin", Err: broken}
-			shelf.mu.Unlock()
+			snapshotStore := w.disks[other.id].snapshots
+			snapshotStore.mu.Lock()
+			snapshotStore.broken = &fs.PathError{Op: "write", Path: "state.bin", Err: broken}
+			snapshotStore.mu.Unlock()
 			for i := uint64(1); i <= 100; i++ {
 				paced(t, l, padded(i))
 			}
@@ -389,7 +389,7 @@ func TestAFailingDiskStopsTheHost(t *testing.T) {
 			case broken == syscall.ENOSPC && end != nil:
 				t.Errorf("full: it ended with %v", *end)
 			case broken == syscall.EIO && (end == nil || !errors.Is(*end, syscall.EIO)):
-				t.Errorf("failing: it goes on, or ended otherwise: %v", end)
+				t.Errorf("after an I/O error the host still runs, or returned another error: %v", end)
 			}
 			mustPropose(t, l, padded(101))
 		})

@@ -8,7 +8,7 @@ import (
 // The statistics show the leader, each replica's progress, and elections.
 func TestStatisticsTrackLeaderAndProgress(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		w := often(newWorld(t))
+		w := frequentSnapshots(newWorld(t))
 		ps := w.startThree()
 		l := awaitLeading(t, ps)
 		mustPropose(t, l, configure)
@@ -26,7 +26,7 @@ func TestStatisticsTrackLeaderAndProgress(t *testing.T) {
 				t.Errorf("%s has the snapshot %d of %d bytes, taken at %v", p.id, f.Snapshot, f.SnapshotBytes, f.SnapshotAt)
 			}
 			if silent := time.Since(f.Contact); !leads && silent > 2*time.Second {
-				t.Errorf("%s has not heard of its leader for %v", p.id, silent)
+				t.Errorf("%s has had no contact with its leader for %v", p.id, silent)
 			}
 			if leads != (!f.LedSince.IsZero() && time.Since(f.LedSince) < time.Minute) {
 				t.Errorf("%s leads since %v", p.id, f.LedSince)
@@ -63,7 +63,7 @@ func TestFollowerLagIsReported(t *testing.T) {
 		awaitEqual(t, ps)
 		last := l.group.raft.LastIndex()
 		if bytes, since := l.group.Lacks(last); bytes != 0 || !since.IsZero() {
-			t.Errorf("who has all lacks %d bytes since %v", bytes, since)
+			t.Errorf("a caught-up follower lacks %d bytes since %v", bytes, since)
 		}
 		without(ps, l)[0].kill()
 		began := time.Now()

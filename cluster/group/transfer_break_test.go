@@ -29,7 +29,7 @@ func TestBrokenTransferResumesThroughARelay(t *testing.T) {
 func interruptTransfer(t *testing.T, thresholds []int, interrupt func(w *world, follower, leader *process)) {
 	t.Helper()
 	bubble(t, func(t *testing.T) {
-		w := often(newWorld(t))
+		w := frequentSnapshots(newWorld(t))
 		w.segments, w.rate = 16<<20, 4<<20
 		ps := w.startThree()
 		l := awaitLeading(t, ps)
@@ -44,7 +44,7 @@ func interruptTransfer(t *testing.T, thresholds []int, interrupt func(w *world, 
 		back := w.start(away.id, three...)
 		rest := without(ps, away)
 		term := l.group.Status().Term
-		adopts := func() int { // counts ingested messages of the backlog
+		countIngested := func() int { // counts ingested messages of the backlog
 			entries := logOf(back)
 			entries.mu.Lock()
 			defer entries.mu.Unlock()
@@ -58,7 +58,7 @@ func interruptTransfer(t *testing.T, thresholds []int, interrupt func(w *world, 
 			mustPropose(t, l, numbered(next))
 			slowest = max(slowest, time.Since(began))
 			time.Sleep(20 * time.Millisecond)
-			if breaks < len(thresholds) && adopts() > thresholds[breaks] {
+			if breaks < len(thresholds) && countIngested() > thresholds[breaks] {
 				breaks++
 				interrupt(w, back, l)
 			}
@@ -67,8 +67,8 @@ func interruptTransfer(t *testing.T, thresholds []int, interrupt func(w *world, 
 		if breaks != len(thresholds) {
 			t.Errorf("the transfer was broken %d times", breaks)
 		}
-		if n := adopts(); n < backlog-60 || n > backlog+2*ingestSyncBytes/(64<<10)+20 {
-			t.Errorf("%d bodies were adopted of %d", n, backlog)
+		if n := countIngested(); n < backlog-60 || n > backlog+2*ingestSyncBytes/(64<<10)+20 {
+			t.Errorf("%d of %d bodies were ingested", n, backlog)
 		}
 		if slowest > 500*time.Millisecond {
 			t.Errorf("a proposal took %v meanwhile", slowest)
@@ -91,7 +91,7 @@ func TestSnapshotTransferObeysItsRateLimit(t *testing.T) {
 			rate    = 1 << 20
 			backlog = 320 // 64 KiB messages: 20 s at the transfer rate
 		)
-		w := often(newWorld(t))
+		w := frequentSnapshots(newWorld(t))
 		w.segments, w.rate = 16<<20, rate
 		ps := w.startThree()
 		l := awaitLeading(t, ps)
@@ -103,17 +103,17 @@ func TestSnapshotTransferObeysItsRateLimit(t *testing.T) {
 		}
 		await(t, "a snapshot of the backlog", time.Minute, func() bool { return logOf(l).first() > backlog-60 })
 		back := w.start(away.id, three...)
-		adopted := func() int {
+		ingested := func() int {
 			entries := logOf(back)
 			entries.mu.Lock()
 			defer entries.mu.Unlock()
 			return entries.bytes
 		}
 		// Measure from the first bodies, to exclude the time that the leader takes to notice the follower.
-		await(t, "the first bodies", time.Minute, func() bool { return adopted() > 0 })
-		start, before := time.Now(), adopted()
+		await(t, "the first bodies", time.Minute, func() bool { return ingested() > 0 })
+		start, before := time.Now(), ingested()
 		await(t, "the snapshot", 5*time.Minute, func() bool { return back.group.fsm.position() >= backlog })
-		took, sent := time.Since(start), adopted()-before
+		took, sent := time.Since(start), ingested()-before
 		if sent < backlog/2*64<<10 {
 			t.Errorf("only %d bytes came after the first %d, in %v", sent, before, took)
 		}

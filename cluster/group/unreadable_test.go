@@ -99,7 +99,7 @@ func TestALeaderThatCannotReadItsLogStops(t *testing.T) {
 			<-rebuilding
 		}
 		if r := <-answer; r.err == nil {
-			t.Error("what nobody else has was confirmed")
+			t.Error("an unreplicated entry was confirmed")
 		}
 		own.from.Store(0)
 		own.lost.Store(false) // the log has been wiped

@@ -59,7 +59,7 @@ func TestIdleCacheIsEmptied(t *testing.T) {
 		}
 		c.rest()
 		if !held(first) || !held(first+entries-1) {
-			t.Fatalf("round %d: what has just come is gone", round)
+			t.Fatalf("round %d: the newest entry was evicted", round)
 		}
 		c.rest()
 		if held(first) || held(first+entries-1) || c.bytes() != 0 {

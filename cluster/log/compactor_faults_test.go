@@ -195,7 +195,7 @@ func TestCorruptionInCompactedSegmentsIsDetected(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !check(lost, name+" removed") {
-				t.Fatalf("%s was removed, and nobody says so", name)
+				t.Fatalf("the removal of %s was not detected", name)
 			}
 			for range 300 {
 				d, at := disk.Clone(), rng.Int64N(int64(len(whole)))
@@ -208,7 +208,7 @@ func TestCorruptionInCompactedSegmentsIsDetected(t *testing.T) {
 					t.Fatal(err)
 				}
 				if !check(d, name+" cut") {
-					t.Fatalf("%s was cut, and nobody says so", name)
+					t.Fatalf("the truncation of %s was not detected", name)
 				}
 			}
 		}
@@ -250,10 +250,10 @@ func TestCompactorDoesNotMarkAnIndispensableReplicaCorrupt(t *testing.T) {
 		}
 		time.Sleep(30 * time.Minute)
 		if len(found) != 0 {
-			t.Fatal("the group was given up")
+			t.Fatal("the group was marked corrupt")
 		}
 		if _, _, err := l.Group(2).Payload(10); err != nil {
-			t.Errorf("what is whole: %v", err)
+			t.Errorf("intact entry: %v", err)
 		}
 		spare.Store(true)
 		time.Sleep(2 * time.Hour)
@@ -262,7 +262,7 @@ func TestCompactorDoesNotMarkAnIndispensableReplicaCorrupt(t *testing.T) {
 		}
 		time.Sleep(10 * time.Minute)
 		if len(found) != 1 {
-			t.Errorf("%d groups were found damaged once the others were well, want 1", len(found))
+			t.Errorf("%d groups were marked corrupt once the other replicas were healthy, want 1", len(found))
 		}
 		l.mustEnd(t)
 	})
@@ -300,7 +300,7 @@ func TestCorruptSegmentIsRemovedAfterDropGroup(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		if _, err := w.disk.Peek(w.segments[0]); err == nil {
-			t.Fatalf("the damaged segment is still there: %+v", l.Usage())
+			t.Fatalf("the corrupt segment is still there: %+v", l.Usage())
 		}
 		l.mustEnd(t)
 		l = start(t, w.disk, dir, small)

@@ -222,7 +222,7 @@ func TestCompactionSurvivesCrashes(t *testing.T) {
 			s = *seed - 1
 		}
 		synctest.Test(t, func(t *testing.T) {
-			stats, err := reclaimCrashes(s + 1)
+			stats, err := compactionCrashes(s + 1)
 			if err != nil {
 				t.Fatalf("-seed=%d: %v", s+1, err)
 			}
@@ -233,14 +233,14 @@ func TestCompactionSurvivesCrashes(t *testing.T) {
 			break
 		}
 	}
-	t.Logf("%d segments reclaimed, %d of their files used again", reclaimed, reused)
+	t.Logf("%d segments compacted, %d of their files reused", reclaimed, reused)
 	if (reclaimed < 50*seeds || reused < 5*seeds) && *seed == 0 {
-		t.Fatalf("only %d segments reclaimed, %d used again", reclaimed, reused)
+		t.Fatalf("only %d segments compacted, %d reused", reclaimed, reused)
 	}
 }
 
-// reclaimCrashes repeatedly crashes and restarts a log on one disk while random messages are settled.
-func reclaimCrashes(seed uint64) (sum log.Stats, err error) {
+// compactionCrashes repeatedly crashes and restarts a log on one disk while random messages are settled.
+func compactionCrashes(seed uint64) (sum log.Stats, err error) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	disk := memfs.New(seed)
 	models := make([]*model, 1+rng.IntN(4))
@@ -248,24 +248,24 @@ func reclaimCrashes(seed uint64) (sum log.Stats, err error) {
 		models[i] = &model{id: uint64(i), rng: rand.New(rand.NewPCG(seed, uint64(i)+2)), term: 1, first: 1, live: newLiveSet()}
 	}
 	cfg := log.Config{SegmentBytes: 64 << 10, CacheBytes: int64(rng.IntN(2)) << 16, ReadAheadBytes: 8 << 10, OpenFiles: 2, Logger: quiet, Thin: thin}
-	for life := range 6 {
+	for boot := range 6 {
 		l, err := log.Open(disk, dir, cfg)
 		if err != nil {
-			return sum, fmt.Errorf("life %d: %w", life, err)
+			return sum, fmt.Errorf("start %d: %w", boot, err)
 		}
 		if err := errors.Join(l.Damaged(), corruption(l)); err != nil {
-			return sum, fmt.Errorf("life %d: %w", life, err)
+			return sum, fmt.Errorf("start %d: %w", boot, err)
 		}
 		for _, m := range models {
 			if err := m.settle(l); err != nil {
-				return sum, fmt.Errorf("life %d: %w", life, err)
+				return sum, fmt.Errorf("start %d: %w", boot, err)
 			}
 			m.live.only(m.acked)
 			l.Group(m.id).SetLive(m.live)
 		}
-		next, err := reclaimLife(l, disk, models, rng)
+		next, err := compactUntilCrash(l, disk, models, rng)
 		if err != nil {
-			return sum, fmt.Errorf("life %d: %w", life, err)
+			return sum, fmt.Errorf("start %d: %w", boot, err)
 		}
 		stats := l.Stats()
 		sum.Reclaimed += stats.Reclaimed
@@ -275,7 +275,7 @@ func reclaimCrashes(seed uint64) (sum log.Stats, err error) {
 	return sum, nil
 }
 
-func reclaimLife(l *log.Log, disk *memfs.FS, models []*model, rng *rand.Rand) (*memfs.FS, error) {
+func compactUntilCrash(l *log.Log, disk *memfs.FS, models []*model, rng *rand.Rand) (*memfs.FS, error) {
 	r := run(l)
 	disk.Slow(time.Duration(1+rng.IntN(20)) * time.Millisecond)
 	var wg sync.WaitGroup

@@ -84,7 +84,7 @@ func (w *written) check(t *testing.T, disk *memfs.FS, what string, at int64) int
 			continue
 		}
 		if last != want[len(want)-1].Index {
-			t.Fatalf("%s at %d: group %d ends at %d, not %d, and nobody says so", what, at, group, last, want[len(want)-1].Index)
+			t.Fatalf("%s at %d: group %d silently ends at %d, want %d", what, at, group, last, want[len(want)-1].Index)
 		}
 	}
 	return len(l.Corrupt())
@@ -201,16 +201,16 @@ func TestCorruptGroupDoesNotAffectOthers(t *testing.T) {
 	}
 	at := int64(strings.Index(string(b), string(content(3, 5, 1, 60)))) + 30
 	flip(t, w.disk, name, at, 3)
-	for life := range 3 { // every start detects the corruption again
+	for boot := range 3 { // every start detects the corruption again
 		l := start(t, w.disk, dir, small)
 		if c := l.Corrupt(); len(c) != 1 || !errors.Is(c[3], log.ErrCorrupt) || l.Damaged() != nil {
-			t.Fatalf("life %d: corrupt: %v", life, c)
+			t.Fatalf("start %d: corrupt: %v", boot, c)
 		}
 		if err := l.Group(3).StoreLogs(entries(3, 13, 13, 1, 10)); !errors.Is(err, log.ErrCorrupt) {
-			t.Fatalf("life %d: store: %v", life, err)
+			t.Fatalf("start %d: store: %v", boot, err)
 		}
 		if _, err := l.Group(3).FirstIndex(); !errors.Is(err, log.ErrCorrupt) {
-			t.Fatalf("life %d: first: %v", life, err)
+			t.Fatalf("start %d: first: %v", boot, err)
 		}
 		next := w.want[1][len(w.want[1])-1].Index + 1
 		for i := range uint64(200) {
@@ -261,7 +261,7 @@ func TestCorruptionFoundWhileReadingIsReported(t *testing.T) {
 	}
 	for range 2 {
 		if _, _, err := l.Group(2).Payload(9); !errors.Is(err, log.ErrCorrupt) {
-			t.Fatalf("damaged entry: %v", err)
+			t.Fatalf("corrupt entry: %v", err)
 		}
 	}
 	if len(reported) != 1 || reported[0] != 2 || l.Corrupt()[2] == nil {
@@ -342,7 +342,7 @@ func TestTornTailIsWiped(t *testing.T) {
 	r := open(t, disk, dir, small)
 	wantLog(t, r, 1, entries(1, 1, 2, 1, 1000))
 	if len(r.Corrupt()) > 0 {
-		t.Fatalf("a torn tail is no corruption: %v", r.Corrupt())
+		t.Fatalf("a torn tail was reported as corruption: %v", r.Corrupt())
 	}
 	if b, err = disk.Peek(name); err != nil || strings.Trim(string(b[third:]), "\x00") != "" {
 		t.Fatalf("the torn tail is still there: %v", err)

@@ -193,22 +193,22 @@ func crashes(seed uint64) error {
 		models[i] = &model{id: uint64(i), rng: rand.New(rand.NewPCG(seed, uint64(i)+2)), term: 1, first: 1}
 	}
 	cfg := log.Config{SegmentBytes: 64 << 10, CacheBytes: int64(rng.IntN(2)) << 16, ReadAheadBytes: 8 << 10, OpenFiles: 2, Logger: quiet}
-	for life := range 8 {
+	for boot := range 8 {
 		l, err := log.Open(disk, dir, cfg)
 		if err != nil {
-			return fmt.Errorf("life %d: %w", life, err)
+			return fmt.Errorf("start %d: %w", boot, err)
 		}
 		if err := errors.Join(l.Damaged(), corruption(l)); err != nil {
-			return fmt.Errorf("life %d: %w", life, err)
+			return fmt.Errorf("start %d: %w", boot, err)
 		}
 		for _, m := range models {
 			if err := m.settle(l); err != nil {
-				return fmt.Errorf("life %d: %w", life, err)
+				return fmt.Errorf("start %d: %w", boot, err)
 			}
 		}
 		next, err := live(l, disk, models, rng)
 		if err != nil {
-			return fmt.Errorf("life %d: %w", life, err)
+			return fmt.Errorf("start %d: %w", boot, err)
 		}
 		disk = next
 	}

@@ -266,7 +266,7 @@ func TestRaftRunsOnTheLog(t *testing.T) {
 			raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}}}); err != nil {
 			t.Fatal(err)
 		}
-		for life := range 3 {
+		for boot := range 3 {
 			r, err := raft.NewRaft(cfg, &raft.MockFSM{}, l.Group(1), stable, snapshots, transport)
 			if err != nil {
 				t.Fatal(err)
@@ -274,7 +274,7 @@ func TestRaftRunsOnTheLog(t *testing.T) {
 			<-r.LeaderCh()
 			for range 100 {
 				if err := r.Apply(content(1, 1, 1, 2000), time.Second).Error(); err != nil {
-					t.Fatalf("life %d: %v", life, err)
+					t.Fatalf("start %d: %v", boot, err)
 				}
 			}
 			if err := r.Snapshot().Error(); err != nil {

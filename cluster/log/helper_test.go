@@ -138,7 +138,7 @@ func wantLog(t testing.TB, l *log.Log, group uint64, want []*raft.Log) {
 	}
 	var e raft.Log
 	if err := g.GetLog(wantLast+1, &e); err != raft.ErrLogNotFound {
-		t.Fatalf("group %d entry %d behind the end: %v", group, wantLast+1, err)
+		t.Fatalf("group %d entry %d after the end: %v", group, wantLast+1, err)
 	}
 }
 

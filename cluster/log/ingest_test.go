@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
-func adopt(t testing.TB, g *log.Group, es ...*raft.Log) {
+func ingest(t testing.TB, g *log.Group, es ...*raft.Log) {
 	t.Helper()
 	for _, e := range es {
 		if err := g.Adopt(e.Index, e.Term, e.Data); err != nil {
@@ -43,7 +43,7 @@ func TestIngestedBodiesActAsReleasedEntries(t *testing.T) {
 		g := l.Group(1)
 		live := newLiveSet()
 		bodies := entries(1, 3, 400, 2, 900)
-		adopt(t, g, bodies...)
+		ingest(t, g, bodies...)
 		g.SetLive(live) // the state before the snapshot
 		wantLog(t, l.Log, 1, nil)
 		time.Sleep(time.Minute)
@@ -82,7 +82,7 @@ func TestIngestedBodiesActAsReleasedEntries(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		if st := l.Stats(); st.Reclaimed == 0 {
-			t.Fatal("nothing was reclaimed")
+			t.Fatal("nothing was compacted")
 		}
 		for range 2 {
 			wantBody(t, l.Group(1), bodies[0])
@@ -110,7 +110,7 @@ func TestIngestedBodyOverridesAnUncommittedEntry(t *testing.T) {
 	own := entries(1, 1, 100, 2, 100)
 	store(t, l.Log, 1, own)
 	committed := entries(1, 90, 95, 3, 100)
-	adopt(t, l.Group(1), append(entries(1, 1, 10, 2, 5), committed...)...) // includes partial copies of entries that the log already has
+	ingest(t, l.Group(1), append(entries(1, 1, 10, 2, 5), committed...)...) // includes partial copies of entries that the log already has
 	for range 2 {
 		wantLog(t, l.Log, 1, own)
 		for _, e := range own[:89] {
@@ -144,7 +144,7 @@ func TestIngestedBodiesAreDurableAfterSync(t *testing.T) {
 			disk := memfs.New(s)
 			l := start(t, disk, dir, small)
 			bodies := entries(1, 10, 60, 2, 3000)
-			adopt(t, l.Group(1), bodies...)
+			ingest(t, l.Group(1), bodies...)
 			next := disk.Crash()
 			l.end() // an error is expected after the crash
 			l = start(t, next, dir, small)
@@ -169,7 +169,7 @@ func TestIngestedBodiesStayUntilRaftAppendsAgain(t *testing.T) {
 		l.Group(1).SetLive(live)
 		l.Group(2).SetLive(live)
 		body := entry(1, 98, 3, 100)
-		adopt(t, l.Group(1), body)
+		ingest(t, l.Group(1), body)
 		churn := func(first uint64) {
 			for i := range uint64(300) {
 				store(t, l.Log, 2, entries(2, first+i, first+i, 1, 1000))
@@ -200,7 +200,7 @@ func TestIngestedBodiesDoNotShadowALaterRecoveryEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := start(t, memfs.New(1), dir, small)
 		g := l.Group(1)
-		adopt(t, g, entries(1, 3, 5, 2, 900)...)
+		ingest(t, g, entries(1, 3, 5, 2, 900)...)
 		own := entries(1, 1, 5, 1<<32+1, 900)
 		store(t, l.Log, 1, own)
 		wantBody(t, g, own[2])

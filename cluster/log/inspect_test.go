@@ -28,7 +28,7 @@ func compacted(t *testing.T) *memfs.FS {
 	if err := l.Group(1).DeleteRange(1, 300); err != nil {
 		t.Fatal(err)
 	}
-	adopt(t, l.Group(2), entries(2, 5, 9, 1, 50)...)
+	ingest(t, l.Group(2), entries(2, 5, 9, 1, 50)...)
 	l.Group(1).SetLive(live)
 	time.Sleep(time.Minute)
 	l.mustEnd(t)
@@ -44,7 +44,7 @@ func TestInspectDescribesADirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 		if after, _ := disk.ReadDir(dir); fmt.Sprint(after) != fmt.Sprint(before) {
-			t.Fatalf("the folder was changed: %v, was %v", after, before)
+			t.Fatalf("the directory was changed: %v, was %v", after, before)
 		}
 		if len(r.Damage) > 0 || len(r.Segments) < 2 || len(r.Removed) > 1 {
 			t.Fatalf("%+v", r)
@@ -98,7 +98,7 @@ func TestInspectFindsCorruption(t *testing.T) {
 			}
 		}
 		if _, err := log.Inspect(disk, "elsewhere", false); err == nil {
-			t.Fatal("a folder without a log was explained")
+			t.Fatal("Inspect accepted a directory without a log")
 		}
 	})
 }

@@ -53,7 +53,7 @@ type replica struct {
 func (r *replica) replay(part string, k kind, first, last uint64) error {
 	if k == kindEntry || k == kindSpan {
 		if first != r.last+1 {
-			return fmt.Errorf("%s goes on at %d after %d", part, first, r.last)
+			return fmt.Errorf("%s continues at %d after %d", part, first, r.last)
 		}
 		for i := first; i <= last; i++ {
 			r.from[i] = part
@@ -79,7 +79,7 @@ func (r *replica) all(part string, events []event) error {
 	return nil
 }
 
-func checkProgram(seed uint64) error {
+func checkMergedSteps(seed uint64) error {
 	rng := rand.New(rand.NewPCG(seed, 7))
 	before := rng.IntN(12) * rng.IntN(2) // 0 puts the segments at the front of the log
 	events := history(rng, before+rng.IntN(30))
@@ -143,7 +143,7 @@ func checkProgram(seed uint64) error {
 
 func TestMergedStepsAreEquivalentToTheirEvents(t *testing.T) {
 	for seed := range uint64(100_000) {
-		if err := checkProgram(seed); err != nil {
+		if err := checkMergedSteps(seed); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}
@@ -152,7 +152,7 @@ func TestMergedStepsAreEquivalentToTheirEvents(t *testing.T) {
 func FuzzProgram(f *testing.F) {
 	f.Add(uint64(1))
 	f.Fuzz(func(t *testing.T, seed uint64) {
-		if err := checkProgram(seed); err != nil {
+		if err := checkMergedSteps(seed); err != nil {
 			t.Fatal(err)
 		}
 	})

@@ -22,9 +22,9 @@ func TestScrubberFindsCorruptionInUnreadEntries(t *testing.T) {
 		found  int
 	}{
 		{"needed", 1 << 20, true, true, 1},
-		{"needed, and the others are not well", 1 << 20, true, false, 0},
+		{"needed, other replicas unhealthy", 1 << 20, true, false, 0},
 		{"settled", 1 << 20, false, true, 0},
-		{"nobody looks", -1, true, true, 0},
+		{"scrubbing disabled", -1, true, true, 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -53,18 +53,18 @@ func TestScrubberFindsCorruptionInUnreadEntries(t *testing.T) {
 				flip(t, w.disk, w.segments[0], at, 0)
 				time.Sleep(5 * time.Minute)
 				if len(found) != tc.found || (tc.found > 0 && <-found != 2) {
-					t.Errorf("%d groups were found damaged, want %d", len(found), tc.found)
+					t.Errorf("%d groups were found corrupt, want %d", len(found), tc.found)
 				}
 				if s := l.Stats(); (s.Scrubbed > 0) != (tc.rate > 0) || s.Damages != uint64(tc.found) {
-					t.Errorf("%d bytes were read, %d groups were damaged", s.Scrubbed, s.Damages)
+					t.Errorf("%d bytes were read, %d groups were corrupt", s.Scrubbed, s.Damages)
 				}
 				if !tc.spare {
 					var e raft.Log
 					if err := l.Group(2).GetLog(149, &e); err != nil {
-						t.Errorf("what is whole: %v", err)
+						t.Errorf("intact entry: %v", err)
 					}
 					if _, _, err := l.Group(2).Payload(9); !errors.Is(err, log.ErrCorrupt) || len(found) != 1 {
-						t.Errorf("what is damaged: %v, reported %d times", err, len(found))
+						t.Errorf("corrupt entry: %v, reported %d times", err, len(found))
 					}
 				}
 				l.mustEnd(t)

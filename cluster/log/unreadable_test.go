@@ -42,7 +42,7 @@ func spoil(t *testing.T, disk *memfs.FS, at int64) {
 // An unreadable sector inside one entry of the active segment marks only that entry's group corrupt. It does so at
 // every start, until the group is dropped.
 func TestUnreadableSectorInTheTailAffectsOnlyItsGroup(t *testing.T) {
-	for _, name := range []string{"in the middle", "in the last record", "in the last record, of which nothing says that it was synced"} {
+	for _, name := range []string{"in the middle", "in the last record", "in the last record, without a mark"} {
 		t.Run(name, func(t *testing.T) {
 			disk := memfs.New(1)
 			l := start(t, disk, dir, small)
@@ -56,15 +56,15 @@ func TestUnreadableSectorInTheTailAffectsOnlyItsGroup(t *testing.T) {
 			l.mustEnd(t)
 			body := placeOf(t, disk, entry(2, 1, 1, 0), 2, 16<<10)
 			spoil(t, disk, body+6<<10)
-			if strings.Contains(name, "nothing says") {
+			if strings.Contains(name, "without a mark") {
 				if err := disk.Poke(tailName, make([]byte, 56), body+16<<10); err != nil { // erase the mark record
 					t.Fatal(err)
 				}
 			}
-			for life := range 3 {
+			for boot := range 3 {
 				l = start(t, disk, dir, small)
 				if c := l.Corrupt(); len(c) != 1 || !errors.Is(c[2], log.ErrCorrupt) || l.Damaged() != nil {
-					t.Fatalf("life %d: corrupt: %v", life, c)
+					t.Fatalf("start %d: corrupt: %v", boot, c)
 				}
 				wantLog(t, l.Log, 1, want)
 				next := want[len(want)-1].Index + 1
@@ -96,13 +96,13 @@ func TestUnreadableTailSectorCausesNoSilentLoss(t *testing.T) {
 	for at := int64(0); at < w.end; at += 512 {
 		disk := w.disk.Clone()
 		spoil(t, disk, at)
-		for life := range 3 {
+		for boot := range 3 {
 			l := start(t, disk, dir, small)
 			if len(l.Corrupt()) == 0 && l.Damaged() == nil {
-				t.Fatalf("sector at %d, life %d: no group is corrupt", at, life)
+				t.Fatalf("sector at %d, start %d: no group is corrupt", at, boot)
 			}
 			if err := l.Group(9).StoreLogs(entries(9, 1, 1, 1, 10)); l.Damaged() != nil && !errors.Is(err, log.ErrCorrupt) {
-				t.Fatalf("sector at %d, life %d: a group of which nothing is known: %v", at, life, err)
+				t.Fatalf("sector at %d, start %d: unknown group: %v", at, boot, err)
 			}
 			l.mustEnd(t)
 			w.check(t, disk, "unreadable sector", at)
@@ -118,7 +118,7 @@ func TestUnreadableTailSectorCausesNoSilentLoss(t *testing.T) {
 			l.mustEnd(t)
 			l = start(t, disk, dir, small)
 			if corrupt := l.Corrupt(); len(corrupt) > 0 {
-				t.Fatalf("sector at %d, begun anew at entry %d: corrupt again: %v", at, first, corrupt)
+				t.Fatalf("sector at %d, restarted at entry %d: corrupt again: %v", at, first, corrupt)
 			}
 			for g := range w.want {
 				wantLog(t, l.Log, g, entries(g, first, first+20, 9, 100))
@@ -212,14 +212,14 @@ func TestUnreadableSectorMayHaveHeldAllOfAGroup(t *testing.T) {
 	at := placeOf(t, disk, entry(1, 1, 2, 0), 1, 100)
 	l.mustEnd(t)
 	spoil(t, disk, at)
-	for life := range 2 {
+	for boot := range 2 {
 		l = start(t, disk, dir, small)
 		if _, err := l.Group(1).LastIndex(); !errors.Is(err, log.ErrCorrupt) {
-			t.Fatalf("life %d: the group has forgotten its entry: %v", life, err)
+			t.Fatalf("start %d: the group has forgotten its entry: %v", boot, err)
 		}
 		store := l.Group(1).StoreLogs(entries(1, 1, 1, 3, 100))
 		if !errors.Is(store, log.ErrCorrupt) {
-			t.Fatalf("life %d: store: %v", life, store)
+			t.Fatalf("start %d: store: %v", boot, store)
 		}
 		l.mustEnd(t)
 	}
@@ -264,13 +264,13 @@ func TestUnreadableSectorInUnwrittenSpaceIsHarmless(t *testing.T) {
 			if err := disk.Spoil(place.name, place.at); err != nil {
 				t.Fatal(err)
 			}
-			for life := range uint64(3) {
+			for boot := range uint64(3) {
 				l = start(t, disk, dir, small)
 				if c := l.Corrupt(); len(c) > 0 || l.Damaged() != nil {
 					t.Fatalf("corrupt: %v", c)
 				}
 				wantLog(t, l.Log, 1, want)
-				more := entries(1, 6+100*life, 105+100*life, 1, 1000)
+				more := entries(1, 6+100*boot, 105+100*boot, 1, 1000)
 				store(t, l.Log, 1, more)
 				want = append(want, more...)
 				l.mustEnd(t)
@@ -293,7 +293,7 @@ func TestZeroedHeaderIsCorruption(t *testing.T) {
 	}
 	l = start(t, disk, dir, small)
 	if l.Damaged() == nil {
-		t.Error("50 entries are gone, and nobody says so")
+		t.Error("the loss of 50 entries was not detected")
 	}
 	l.mustEnd(t)
 }
@@ -362,7 +362,7 @@ func TestReleaseDoesNotHideALostSegment(t *testing.T) {
 
 // A corrupt segment is removed once all groups with data in it have been dropped. Later starts still detect the loss.
 func TestCorruptSegmentIsEventuallyRemoved(t *testing.T) {
-	for what, at := range map[string]int64{"header": 0, "somebody's record": 8 << 10, "the body of one": -1} {
+	for what, at := range map[string]int64{"header": 0, "a record head": 8 << 10, "the body of one": -1} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := writeGroups(t, 40, 300)
@@ -390,10 +390,10 @@ func TestCorruptSegmentIsEventuallyRemoved(t *testing.T) {
 					t.Errorf("%d segments", u.Segments)
 				}
 				l.mustEnd(t)
-				for life := range 2 {
+				for boot := range 2 {
 					l = start(t, w.disk, dir, small)
 					if c := l.Corrupt(); len(c) > 0 || (l.Damaged() != nil) != unknown {
-						t.Errorf("life %d: corrupt: %v, damaged: %v", life, c, l.Damaged())
+						t.Errorf("start %d: corrupt: %v, damaged: %v", boot, c, l.Damaged())
 					}
 					for g := range w.want {
 						wantLog(t, l.Log, g, entries(g, 1, 20, 9, 100))

@@ -34,7 +34,7 @@ func TestNodesFindEachOtherThroughOneSeed(t *testing.T) {
 			t.Errorf("Address(gamma) = %q, %v", addr, ok)
 		}
 		if _, ok := a.Address("nobody@0000000000000000"); ok {
-			t.Error("the address of a stranger is known")
+			t.Error("an unknown node has an address")
 		}
 		if n := a.log.count("level=WARN"); n != 0 {
 			t.Errorf("warnings in a quiet start:\n%s", a.log)
@@ -211,7 +211,7 @@ func TestAnotherNodeOfTheSameNameWaitsForTheFirstToDie(t *testing.T) {
 		took := sees(t, 15*time.Second, []*node{a, b, second}, id("alpha", 'a'), id("beta", 'b'), id("gamma", 'd'))
 		t.Logf("the second was let in %v after the death of the first", took)
 		if _, ok := a.Member(id("gamma", 'c')); ok {
-			t.Error("the first, whose name is taken, is still looked for")
+			t.Error("the replaced node is still contacted")
 		}
 	})
 }
@@ -237,22 +237,22 @@ func TestANodeOfAnotherClusterIsRefused(t *testing.T) {
 			m, _ := a.Member(id("beta", 'b'))
 			return m.ClusterID == clusterX
 		})
-		stranger := start(t, net, "10.0.0.4", "delta", 'd', func(cfg *Config) {
+		foreign := start(t, net, "10.0.0.4", "delta", 'd', func(cfg *Config) {
 			cfg.ClusterID = func() string { return clusterY }
 		})
 		time.Sleep(30 * time.Second)
 		sees(t, 0, []*node{a, b, c}, id("alpha", 'a'), id("beta", 'b'), id("gamma", 'c'))
-		sees(t, 0, []*node{stranger}, id("delta", 'd'))
+		sees(t, 0, []*node{foreign}, id("delta", 'd'))
 		if got := a.log.count("level=WARN", "refused", id("delta", 'd'), clusterX, clusterY); got != 1 {
 			t.Errorf("%d lines at alpha, want 1:\n%s", got, a.log)
 		}
-		if got := stranger.log.count("level=WARN", "another cluster", clusterX, clusterY); got == 0 {
-			t.Errorf("no line at the stranger:\n%s", stranger.log)
+		if got := foreign.log.count("level=WARN", "another cluster", clusterX, clusterY); got == 0 {
+			t.Errorf("the refused node logged nothing:\n%s", foreign.log)
 		}
-		newcomer := start(t, net, "10.0.0.5", "epsilon", 'e', nil) // has no cluster yet
-		sees(t, 6*time.Second, []*node{a, b, c, newcomer},
+		joining := start(t, net, "10.0.0.5", "epsilon", 'e', nil) // has no cluster yet
+		sees(t, 6*time.Second, []*node{a, b, c, joining},
 			id("alpha", 'a'), id("beta", 'b'), id("epsilon", 'e'), id("gamma", 'c'))
-		newcomer.found(clusterX)
+		joining.found(clusterX)
 		within(t, 2*time.Second, "the newcomer's cluster", func() bool {
 			m, _ := a.Member(id("epsilon", 'e'))
 			return m.ClusterID == clusterX && slices.Contains(a.heard(), "updated "+id("epsilon", 'e')+"#1")
@@ -288,7 +288,7 @@ func TestAWrongSecretIsRefusedOnBothSides(t *testing.T) {
 		}
 		for _, n := range []*node{wrong, none} {
 			if got := n.log.count("level=WARN", "secret"); got != 1 {
-				t.Errorf("%d lines at the stranger, want 1:\n%s", got, n.log)
+				t.Errorf("the refused node logged %d lines, want 1:\n%s", got, n.log)
 			}
 		}
 	})

@@ -46,7 +46,7 @@ func TestSeedsAreResolved(t *testing.T) {
 		"IPv6 in its spellings":         {[]string{"fd00::1", "[fd00::2]", "[fd00::3]:9000"}, []string{"[fd00::1]:7946", "[fd00::2]:7946", "[fd00::3]:9000"}, false},
 		"all addresses of a name, once": {[]string{"warren:9000"}, []string{"10.0.0.1:9000", "10.0.0.2:9000", "[fd00::1]:9000"}, false},
 		"a file":                        {[]string{"file:" + file}, []string{"10.0.0.1:7946", "10.0.0.2:7946", "10.1.0.1:9000", "[fd00::1]:7946"}, false},
-		"what works beside what fails":  {[]string{"nobody", "10.0.0.1", "file:/nowhere"}, []string{"10.0.0.1:7946"}, true},
+		"valid and failing seeds":       {[]string{"nobody", "10.0.0.1", "file:/nowhere"}, []string{"10.0.0.1:7946"}, true},
 		"nothing":                       {nil, nil, false},
 	} {
 		cfg := cfg

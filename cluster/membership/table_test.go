@@ -130,7 +130,7 @@ func TestMemberlistsOwnLinesStayAtDebug(t *testing.T) {
 		io.WriteString(b, "[ERR] memberlist: Decrypt packet failed: no installed keys could decrypt the message from=[fd00::7]:41000\n")
 	}
 	if got := log.count("level=WARN", "from=fd00::7"); got != 1 {
-		t.Errorf("%d lines about a stranger, want 1:\n%s", got, log)
+		t.Errorf("%d lines about a refused node, want 1:\n%s", got, log)
 	}
 }
 
@@ -168,16 +168,16 @@ func TestNodesJoiningAnotherClusterAreNotAdmitted(t *testing.T) {
 	}
 	self := member("alpha", 'a', 1, clusterX)
 	ours, theirs := node(member("beta", 'b', 1, clusterX)), node(member("gamma", 'c', 1, clusterY))
-	newcomer := node(member("delta", 'd', 1, ""))
+	joining := node(member("delta", 'd', 1, ""))
 	for name, c := range map[string]struct {
 		peers []*memberlist.Node
 		pass  bool
 	}{
 		"another cluster":                    {[]*memberlist.Node{theirs}, false},
-		"another cluster and its newcomer":   {[]*memberlist.Node{theirs, newcomer}, false},
-		"the same, which knows of this node": {[]*memberlist.Node{theirs, newcomer, node(self)}, false},
-		"a newcomer":                         {[]*memberlist.Node{newcomer}, true},
-		"this cluster and a newcomer":        {[]*memberlist.Node{ours, newcomer}, true},
+		"another cluster and its newcomer":   {[]*memberlist.Node{theirs, joining}, false},
+		"the same, which knows of this node": {[]*memberlist.Node{theirs, joining, node(self)}, false},
+		"a newcomer":                         {[]*memberlist.Node{joining}, true},
+		"this cluster and a newcomer":        {[]*memberlist.Node{ours, joining}, true},
 		"one that left this cluster":         {[]*memberlist.Node{ours, theirs}, true},
 	} {
 		d := &delegate{table: newTable(self), log: newThrottledLog(slog.New(slog.DiscardHandler))}

@@ -209,7 +209,7 @@ func TestPromises(t *testing.T) {
 	}
 	check("a promise survives a restart", l.promisedTo() == "a@1" && !grant("b@1", at(9, 9)))
 	_, ok := l.try()
-	check("who has promised is no candidate", !ok)
+	check("a node that has promised cannot be a candidate", !ok)
 	check("another's word does not release", release(says("b@1", at(9, 9), false)) != "")
 	check("a running attempt does not", release(says("a@1", at(3, 2), true)) != "")
 	check("an older word does not", release(says("a@1", at(3, 1), false)) != "")
@@ -222,10 +222,10 @@ func TestPromises(t *testing.T) {
 	check("and all begins anew", grant("b@1", at(1, 1)))
 	check("a later epoch ends it, too", release(says("b@1", at(2, 0), false)) == "")
 	_, ok = l.try()
-	check("who is free is a candidate", ok)
+	check("a node without a promise can be a candidate", ok)
 	check("a candidate promises nothing", !grant("a@1", at(8, 8)))
 	l.stop()
 	check("but after its attempt", grant("a@1", at(8, 8)))
-	check("joins what is formed", l.join("x") == nil && l.clusterID() == "x")
+	check("joins the formed cluster", l.join("x") == nil && l.clusterID() == "x")
 	check("for ever", l.join("y") != nil && !grant("a@1", at(8, 9)))
 }

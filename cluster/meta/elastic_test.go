@@ -14,9 +14,9 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// obey simulates the queue groups' leaders until the test ends: it reports each group's target as its replicas. It
+// simulateMoves simulates the queue groups' leaders until the test ends: it reports each group's target as its replicas. It
 // skips groups without a majority, and does nothing while c.lazy is set.
-func (c *simCluster) obey(t *testing.T) {
+func (c *simCluster) simulateMoves(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	t.Cleanup(func() { cancel(); <-done })
@@ -42,9 +42,9 @@ func (c *simCluster) obey(t *testing.T) {
 	}()
 }
 
-// amiss describes the first placement problem that m sees. It returns "" if the named nodes share all groups evenly and
+// placementProblem describes the first placement problem that m sees. It returns "" if the named nodes share all groups evenly and
 // no trace of other nodes remains.
-func amiss(m *Meta, groups int, names ...string) string {
+func placementProblem(m *Meta, groups int, names ...string) string {
 	nodes := m.Nodes()
 	ids := make(map[string]string)
 	for _, n := range nodes {
@@ -83,10 +83,10 @@ func amiss(m *Meta, groups int, names ...string) string {
 	return ""
 }
 
-// comes waits until all the named nodes see a correct placement.
-func (c *simCluster) comes(t *testing.T, groups int, names ...string) {
+// awaitPlacement waits until all the named nodes see a correct placement.
+func (c *simCluster) awaitPlacement(t *testing.T, groups int, names ...string) {
 	t.Helper()
-	why := "nobody leads"
+	why := "no leader"
 	defer func() {
 		if t.Failed() {
 			t.Log(strings.Join(names, " "), why)
@@ -98,7 +98,7 @@ func (c *simCluster) comes(t *testing.T, groups int, names ...string) {
 			if m == nil {
 				continue
 			}
-			if why = amiss(m, groups, names...); why != "" {
+			if why = placementProblem(m, groups, names...); why != "" {
 				why = n.cfg.Self.Name + ": " + why
 				return false
 			}
@@ -118,11 +118,11 @@ func (c *simCluster) named(name string) (node *simNode) {
 
 func TestNodesComeAndGo(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.obey(t)
+		c.simulateMoves(t)
 		c.addAll(nil, "a", "b", "c")
-		c.comes(t, 12, "a", "b", "c")
+		c.awaitPlacement(t, 12, "a", "b", "c")
 		c.addAll(nil, "d", "e")
-		c.comes(t, 20, "a", "b", "c", "d", "e")
+		c.awaitPlacement(t, 20, "a", "b", "c", "d", "e")
 		for i, name := range []string{"e", "d"} {
 			n := c.named(name)
 			if err := c.named("a").running().Forget(t.Context(), name, false); !errors.Is(err, ErrAlive) {
@@ -136,11 +136,11 @@ func TestNodesComeAndGo(t *testing.T) {
 			if err := c.named("b").running().Forget(t.Context(), name, false); !errors.Is(err, ErrNotFound) {
 				t.Errorf("forget again: %v", err)
 			}
-			c.comes(t, 20, []string{"a", "b", "c", "d"}[:4-i]...)
+			c.awaitPlacement(t, 20, []string{"a", "b", "c", "d"}[:4-i]...)
 		}
 		// New nodes take over the surplus groups of the others.
 		c.addAll(nil, "f", "g")
-		c.comes(t, 20, "a", "b", "c", "f", "g")
+		c.awaitPlacement(t, 20, "a", "b", "c", "f", "g")
 	})
 }
 
@@ -154,25 +154,25 @@ func (n *simNode) endsForgotten(t *testing.T) {
 			t.Errorf("the forgotten node ends with %v", err)
 		}
 	case <-time.After(time.Minute):
-		t.Error("the forgotten node goes on")
+		t.Error("the forgotten node keeps running")
 	}
 }
 
 func TestForgottenNodeCannotComeBack(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.obey(t)
+		c.simulateMoves(t)
 		nodes := c.addAll(nil, "a", "b", "c", "d")
-		c.comes(t, 16, "a", "b", "c", "d")
+		c.awaitPlacement(t, 16, "a", "b", "c", "d")
 		nodes[3].stop()
 		time.Sleep(time.Second)
 		if err := nodes[0].running().Forget(t.Context(), "d", false); err != nil {
 			t.Fatal(err)
 		}
-		c.comes(t, 16, "a", "b", "c")
+		c.awaitPlacement(t, 16, "a", "b", "c")
 		nodes[3].start()
 		nodes[3].endsForgotten(t)
 		nodes[3].stop()
-		if why := amiss(nodes[0].running(), 16, "a", "b", "c"); why != "" {
+		if why := placementProblem(nodes[0].running(), 16, "a", "b", "c"); why != "" {
 			t.Error(why)
 		}
 	})
@@ -181,9 +181,9 @@ func TestForgottenNodeCannotComeBack(t *testing.T) {
 // A node that is forgotten while it is partitioned finds out when the partition heals.
 func TestNodeForgottenDuringAPartitionStops(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.obey(t)
+		c.simulateMoves(t)
 		nodes := c.addAll(nil, "a", "b", "c", "d")
-		c.comes(t, 16, "a", "b", "c", "d")
+		c.awaitPlacement(t, 16, "a", "b", "c", "d")
 		c.isolate(nodes[3])
 		time.Sleep(10 * time.Second)
 		if err := nodes[0].running().Forget(t.Context(), "d", false); err != nil {
@@ -204,9 +204,9 @@ func TestNodeForgottenDuringAPartitionStops(t *testing.T) {
 // A node that returns with an empty disk is a new server, and the old server is removed completely.
 func TestOldServerOfAWipedNodeIsRemoved(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.obey(t)
+		c.simulateMoves(t)
 		nodes := c.addAll(nil, "a", "b", "c")
-		c.comes(t, 12, "a", "b", "c")
+		c.awaitPlacement(t, 12, "a", "b", "c")
 		if _, _, err := nodes[0].running().Propose(t.Context(), topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "t", Home: nodes[2].id(), HomeEpoch: 1}}); err != nil {
 			t.Fatal(err)
 		}
@@ -214,7 +214,7 @@ func TestOldServerOfAWipedNodeIsRemoved(t *testing.T) {
 			old := c.named("c")
 			old.stop()
 			c.addAll(nil, "c")
-			c.comes(t, 12, "a", "b", "c")
+			c.awaitPlacement(t, 12, "a", "b", "c")
 			for _, g := range nodes[1].running().Groups() {
 				if slices.Contains(g.Initial, old.id()) || g.Hosts(old.id()) || g.Preferred == old.id() {
 					t.Errorf("group %+v still names %s", g, old.id())
@@ -222,7 +222,7 @@ func TestOldServerOfAWipedNodeIsRemoved(t *testing.T) {
 			}
 		}
 		if nodes[1].has("t") {
-			t.Error("what was in the memory of the old node is still defined")
+			t.Error("the old node's transient queue is still defined")
 		}
 	})
 }
@@ -231,9 +231,9 @@ func TestReplicasOfALostNodeAreMadeElsewhere(t *testing.T) {
 	for _, after := range []time.Duration{2 * time.Minute, -1} {
 		t.Run(after.String(), func(t *testing.T) {
 			simulate(t, func(t *testing.T, c *simCluster) {
-				c.obey(t)
+				c.simulateMoves(t)
 				c.addAll(func(cfg *Config) { cfg.RebuildAfter = after }, "a", "b", "c", "d")
-				c.comes(t, 16, "a", "b", "c", "d")
+				c.awaitPlacement(t, 16, "a", "b", "c", "d")
 				lost := c.named("d")
 				held := func() (n int) {
 					for _, g := range c.leader().running().Groups() {
@@ -257,7 +257,7 @@ func TestReplicasOfALostNodeAreMadeElsewhere(t *testing.T) {
 					t.Errorf("%d nodes: a lost one is not forgotten", got)
 				}
 				lost.start()
-				c.comes(t, 16, "a", "b", "c", "d")
+				c.awaitPlacement(t, 16, "a", "b", "c", "d")
 			})
 		})
 	}
@@ -266,9 +266,9 @@ func TestReplicasOfALostNodeAreMadeElsewhere(t *testing.T) {
 // With three nodes there is no spare node, so the lost node keeps its replicas.
 func TestReplicasStayOnALostNodeWithoutASpare(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.obey(t)
+		c.simulateMoves(t)
 		c.addAll(func(cfg *Config) { cfg.RebuildAfter = time.Minute }, "a", "b", "c")
-		c.comes(t, 12, "a", "b", "c")
+		c.awaitPlacement(t, 12, "a", "b", "c")
 		lost := c.named("c")
 		lost.stop()
 		time.Sleep(3 * time.Minute)
@@ -282,23 +282,23 @@ func TestReplicasStayOnALostNodeWithoutASpare(t *testing.T) {
 
 func TestDeadNodeIsForgottenIfConfigured(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.obey(t)
+		c.simulateMoves(t)
 		c.addAll(func(cfg *Config) { cfg.ForgetAfter = time.Minute }, "a", "b", "c", "d")
-		c.comes(t, 16, "a", "b", "c", "d")
+		c.awaitPlacement(t, 16, "a", "b", "c", "d")
 		c.named("d").stop()
 		time.Sleep(50 * time.Second)
 		if got := len(c.leader().running().Nodes()); got != 4 {
 			t.Errorf("%d nodes after 50 s", got)
 		}
-		c.comes(t, 16, "a", "b", "c")
+		c.awaitPlacement(t, 16, "a", "b", "c")
 	})
 }
 
 func TestNothingIsPlacedOnADrainedNode(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.obey(t)
+		c.simulateMoves(t)
 		c.addAll(nil, "a", "b", "c", "d")
-		c.comes(t, 16, "a", "b", "c", "d")
+		c.awaitPlacement(t, 16, "a", "b", "c", "d")
 		d := c.named("d")
 		if err := d.running().Maintain(t.Context(), true); err != nil {
 			t.Fatal(err)
@@ -355,9 +355,9 @@ func TestReportsFromEarlierLeadersAreIgnored(t *testing.T) {
 // A node whose removal would make messages unavailable can be forgotten only by force.
 func TestANodeThatIsNeededIsNotForgotten(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.obey(t)
+		c.simulateMoves(t)
 		c.addAll(func(cfg *Config) { cfg.ForgetAfter = time.Minute }, "a", "b", "c", "d", "e")
-		c.comes(t, 20, "a", "b", "c", "d", "e")
+		c.awaitPlacement(t, 20, "a", "b", "c", "d", "e")
 		c.named("d").stop()
 		c.named("e").stop()
 		time.Sleep(2 * time.Minute)
@@ -399,7 +399,7 @@ func TestPendingReplicasOfADeadNodeArePlacedElsewhere(t *testing.T) {
 		d.stop()
 		time.Sleep(25 * time.Second)
 		if held() == 0 {
-			t.Error("a node that is away for a moment loses what is to come to it")
+			t.Error("a briefly absent node lost its pending replicas")
 		}
 		eventually(t, time.Minute, "nothing is to move to d", func() bool { return held() == 0 })
 	})

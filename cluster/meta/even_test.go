@@ -24,9 +24,9 @@ func (m *Meta) declare(t *testing.T, name string, group uint64) {
 // New nodes take over leadership for a share of the existing queues, and then the placement is stable.
 func TestNodesThatJoinLeadTheirShareOfTheQueues(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.obey(t)
+		c.simulateMoves(t)
 		c.addAll(nil, "a", "b", "c")
-		c.comes(t, 12, "a", "b", "c")
+		c.awaitPlacement(t, 12, "a", "b", "c")
 		m := c.named("a").running()
 		const each = 10
 		for _, g := range m.Groups() {
@@ -36,7 +36,7 @@ func TestNodesThatJoinLeadTheirShareOfTheQueues(t *testing.T) {
 		}
 		c.addAll(nil, "d", "e")
 		names := []string{"a", "b", "c", "d", "e"}
-		c.comes(t, 20, names...)
+		c.awaitPlacement(t, 20, names...)
 		leads := func() (all []int) {
 			by := make(map[string]int)
 			m.View(func(top *topology.Topology) {
@@ -51,12 +51,12 @@ func TestNodesThatJoinLeadTheirShareOfTheQueues(t *testing.T) {
 		}
 		defer func() { t.Log("queues that the nodes lead:", leads()) }()
 		eventually(t, 5*time.Minute, "all lead a share of the queues", func() bool { return slices.Min(leads()) >= 2*each && slices.Max(leads()) <= 3*each })
-		c.comes(t, 20, names...)
+		c.awaitPlacement(t, 20, names...)
 		before := m.Groups()
 		time.Sleep(5 * time.Minute)
 		for i, g := range m.Groups() {
 			if g.Preferred != before[i].Preferred || !slices.Equal(g.Target, before[i].Target) {
-				t.Errorf("it does not come to rest: %+v was %+v", g, before[i])
+				t.Errorf("the placement is not stable: %+v was %+v", g, before[i])
 			}
 		}
 	})
@@ -65,9 +65,9 @@ func TestNodesThatJoinLeadTheirShareOfTheQueues(t *testing.T) {
 // A leader that an operator has chosen stays until Rebalance is called.
 func TestPinnedLeaderStaysUntilRebalance(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.obey(t)
+		c.simulateMoves(t)
 		c.addAll(nil, "a", "b", "c")
-		c.comes(t, 12, "a", "b", "c")
+		c.awaitPlacement(t, 12, "a", "b", "c")
 		m, a, b := c.named("a").running(), c.named("a").id(), c.named("b").id()
 		of := func(id string) uint64 {
 			groups := m.Groups()
@@ -106,7 +106,7 @@ func TestPinnedLeaderStaysUntilRebalance(t *testing.T) {
 // When many groups lack replicas, only a few move at a time, however long that takes. A stuck move frees its slot.
 func TestFewGroupsMoveAtOnce(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.obey(t)
+		c.simulateMoves(t)
 		var filled atomic.Bool              // the new replicas make no further progress
 		var began atomic.Pointer[time.Time] // start time of the receiving process
 		start := func() { now := time.Now(); began.Store(&now) }
@@ -119,7 +119,7 @@ func TestFewGroupsMoveAtOnce(t *testing.T) {
 				return peer.Replica{Last: 1, Received: uint64(time.Since(*began.Load()) / time.Second)}, nil
 			}
 		}, "a", "b", "c", "d", "e")
-		c.comes(t, 20, "a", "b", "c", "d", "e")
+		c.awaitPlacement(t, 20, "a", "b", "c", "d", "e")
 		c.lazy.Store(true)
 		c.named("e").stop()
 		time.Sleep(time.Second)
@@ -142,26 +142,26 @@ func TestFewGroupsMoveAtOnce(t *testing.T) {
 		for range 2 {
 			time.Sleep(moveTime + 2*movePollInterval)
 			if count := moving(); count != movesAtOnce {
-				t.Errorf("%d groups get new replicas while %d are being filled, want no more", count, movesAtOnce)
+				t.Errorf("%d groups get new replicas while %d are catching up, want no more", count, movesAtOnce)
 			}
 			start() // after a restart, the transfer begins from zero
 		}
 		filled.Store(true)
 		time.Sleep(moveTime + 2*movePollInterval)
 		if count := moving(); count != 2*movesAtOnce {
-			t.Errorf("%d groups get new replicas once %d come to nothing, want %d", count, movesAtOnce, 2*movesAtOnce)
+			t.Errorf("%d groups get new replicas once %d are stuck, want %d", count, movesAtOnce, 2*movesAtOnce)
 		}
 		c.lazy.Store(false)
-		c.comes(t, 20, "a", "b", "c", "d")
+		c.awaitPlacement(t, 20, "a", "b", "c", "d")
 	})
 }
 
 // A group has as many replicas as its queues' policies request, up to the number of nodes.
 func TestAGroupFollowsItsQueuesPolicies(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.obey(t)
+		c.simulateMoves(t)
 		c.addAll(nil, "a", "b", "c", "d")
-		c.comes(t, 16, "a", "b", "c", "d")
+		c.awaitPlacement(t, 16, "a", "b", "c", "d")
 		m := c.named("a").running()
 		m.declare(t, "wide", 1)
 		m.declare(t, "usual", 2)
@@ -181,16 +181,16 @@ func TestAGroupFollowsItsQueuesPolicies(t *testing.T) {
 
 // When a node leads too many groups, only those that no operator has pinned to it are reassigned.
 func TestPinnedGroupsAreNotReassigned(t *testing.T) {
-	keeper := &leaderState{m: &Meta{cfg: Config{Replicas: 1, GroupsPerNode: 1}}}
+	leading := &leaderState{m: &Meta{cfg: Config{Replicas: 1, GroupsPerNode: 1}}}
 	var v view
 	for id := uint64(1); id <= 3; id++ {
 		v.groups = append(v.groups, GroupInfo{ID: id, Replicas: []string{"a"}, Target: []string{"a"}, Preferred: "a", Size: 1, Chosen: id != 2})
 	}
-	if g, ok := keeper.surplus(v, keeper.preferring(v), "b"); !ok || g.ID != 2 {
+	if g, ok := leading.surplus(v, leading.preferring(v), "b"); !ok || g.ID != 2 {
 		t.Errorf("group %d, %v; want 2", g.ID, ok)
 	}
 	v.groups[1].Chosen = true
-	if g, ok := keeper.surplus(v, keeper.preferring(v), "b"); ok {
+	if g, ok := leading.surplus(v, leading.preferring(v), "b"); ok {
 		t.Errorf("group %d is taken from whom an operator has chosen", g.ID)
 	}
 }

@@ -34,7 +34,7 @@ func TestFirstGroupsHaveAllTheirReplicas(t *testing.T) {
 func TestGroupsOfASmallClusterGrow(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.lazy.Store(true)
-		c.obey(t)
+		c.simulateMoves(t)
 		a := c.addAll(func(cfg *Config) { cfg.Expect = 1 }, "a")[0]
 		c.awaitReady(20 * time.Second)
 		eventually(t, 20*time.Second, "4 groups", func() bool { return len(a.running().Groups()) == 4 })
@@ -106,7 +106,7 @@ func TestDeadVoterIsReplaced(t *testing.T) {
 // one's vote, its groups and its replicas.
 func TestWipedNodeTakesOver(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.obey(t)
+		c.simulateMoves(t)
 		nodes := c.addAll(nil, "a", "b", "c")
 		c.awaitReady(20 * time.Second)
 		c.awaitVoters(3)
@@ -198,7 +198,7 @@ func TestUsers(t *testing.T) {
 		}
 		p.User = "nobody"
 		if err := m.SetPermission(t.Context(), p); err == nil {
-			t.Error("a permission for nobody")
+			t.Error("a permission for an unknown user")
 		}
 		p.User, p.VHost = "eve", "none"
 		if err := m.SetPermission(t.Context(), p); fmt.Sprint(err) != "vhost none: not found" {
@@ -206,7 +206,7 @@ func TestUsers(t *testing.T) {
 		}
 		p.VHost, p.Write = "/", "("
 		if err := m.SetPermission(t.Context(), p); !errors.Is(err, ErrInvalid) {
-			t.Errorf("a permission that is no expression: %v", err)
+			t.Errorf("a permission with an invalid expression: %v", err)
 		}
 		if err := m.SetUserLimits(t.Context(), "eve", map[string]int64{"max-hats": 1}); !errors.Is(err, ErrInvalid) {
 			t.Errorf("a limit that is none: %v", err)
@@ -230,13 +230,13 @@ func TestUsers(t *testing.T) {
 		if users, permissions := m.Users(), m.Permissions(); len(users) != 2 || users[0].Name != "eve" || len(permissions) != 2 {
 			t.Errorf("users %v, permissions %v", users, permissions)
 		}
-		var told []string
-		m.WatchPermissions(func(user string) { told = append(told, user) })
+		var notified []string
+		m.WatchPermissions(func(user string) { notified = append(notified, user) })
 		if err := m.DeleteUser(t.Context(), "eve"); err != nil {
 			t.Fatal(err)
 		}
-		if len(told) != 1 || len(m.TopicPermissions()) != 0 || m.UserLimits("eve") != nil {
-			t.Errorf("told of %v, left %v, %v", told, m.TopicPermissions(), m.UserLimits("eve"))
+		if len(notified) != 1 || len(m.TopicPermissions()) != 0 || m.UserLimits("eve") != nil {
+			t.Errorf("notified of %v, left %v, %v", notified, m.TopicPermissions(), m.UserLimits("eve"))
 		}
 		if _, ok := m.Permission("eve", "/"); ok {
 			t.Error("the permission outlived its user")
@@ -259,10 +259,10 @@ func TestUsers(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, ok := m.Permission("guest", "/"); ok {
-			t.Error("the permission is there still")
+			t.Error("the permission still exists")
 		}
-		if want := []string{"eve", "eve", "guest", "guest", "guest"}; !slices.Equal(told, want) {
-			t.Errorf("told of %q, want %q", told, want)
+		if want := []string{"eve", "eve", "guest", "guest", "guest"}; !slices.Equal(notified, want) {
+			t.Errorf("notified of %q, want %q", notified, want)
 		}
 	})
 }

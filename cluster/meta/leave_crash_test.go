@@ -44,7 +44,7 @@ func forgetsANode(l *raft.Log) bool {
 
 // twoNodes returns a settled cluster of a drained node and the leader, with the leader's log.
 func twoNodes(t *testing.T, c *simCluster) (leaver, survivor *simNode, log *steppedLog) {
-	c.obey(t)
+	c.simulateMoves(t)
 	two := func(cfg *Config) { cfg.Expect = 2 }
 	leaver, survivor = c.add("a", two), c.add("b", two)
 	log = &steppedLog{LogStore: survivor.disk}

@@ -19,9 +19,9 @@ func drainedToLeave(t *testing.T, n *simNode) *Meta {
 
 func TestNodesLeaveUntilOneIsLeft(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.obey(t)
+		c.simulateMoves(t)
 		nodes := c.addAll(nil, "a", "b", "c")
-		c.comes(t, 12, "a", "b", "c")
+		c.awaitPlacement(t, 12, "a", "b", "c")
 		last := nodes[2].running()
 		for _, n := range nodes[:2] {
 			if err := drainedToLeave(t, n).Leave(t.Context()); err != nil {
@@ -48,9 +48,9 @@ func TestANodeThatIsNeededStays(t *testing.T) {
 
 func neededStays(t *testing.T, gossipLags bool) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.obey(t)
+		c.simulateMoves(t)
 		nodes := c.addAll(nil, "a", "b", "c")
-		c.comes(t, 12, "a", "b", "c")
+		c.awaitPlacement(t, 12, "a", "b", "c")
 		m := drainedToLeave(t, nodes[0])
 		c.unaware.Store(gossipLags)
 		nodes[2].stop()

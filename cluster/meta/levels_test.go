@@ -96,7 +96,7 @@ func TestOlderVersionHaltsWhenTheLevelIsRaised(t *testing.T) {
 
 	r.state, err = restoreState(before, 2)
 	if err != nil || r.raise(2) != nil || r.level != 2 {
-		t.Fatalf("a build that knows it: %v at level %d", err, r.level)
+		t.Fatalf("a version that supports the level: %v at level %d", err, r.level)
 	}
 	after, err := r.snapshot()
 	if err != nil {
@@ -106,11 +106,11 @@ func TestOlderVersionHaltsWhenTheLevelIsRaised(t *testing.T) {
 		t.Errorf("restored: %+v, %v", again, err)
 	}
 	if _, err := restoreState(after, 1); !errors.Is(err, level.ErrUnknown) || !strings.Contains(err.Error(), want) {
-		t.Errorf("an older build takes the snapshot: %v", err)
+		t.Errorf("an older version accepts the snapshot: %v", err)
 	}
 }
 
-func (c *simCluster) comesTo(t *testing.T, at uint64) {
+func (c *simCluster) awaitLevel(t *testing.T, at uint64) {
 	t.Helper()
 	eventually(t, time.Minute, fmt.Sprintf("all are ready at level %d", at), func() bool {
 		for _, n := range c.list() {
@@ -134,40 +134,40 @@ func knows(n uint64) func(*Config) { return func(c *Config) { c.Self.Level = n }
 func TestARollingUpgradeRaisesTheLevel(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(knows(1), "a", "b", "c")
-		c.comesTo(t, 1)
+		c.awaitLevel(t, 1)
 		nodes[0].become(2)
-		c.comesTo(t, 1)
+		c.awaitLevel(t, 1)
 		nodes[1].become(2)
-		c.comesTo(t, 1)
+		c.awaitLevel(t, 1)
 		time.Sleep(time.Minute) // two of three nodes are not enough
 		nodes[0].become(1)      // a downgrade is still allowed
-		c.comesTo(t, 1)
+		c.awaitLevel(t, 1)
 		nodes[2].become(2)
-		c.comesTo(t, 1)
+		c.awaitLevel(t, 1)
 		time.Sleep(time.Minute)
-		c.comesTo(t, 1)
+		c.awaitLevel(t, 1)
 		nodes[0].become(2)
-		c.comesTo(t, 2)
+		c.awaitLevel(t, 2)
 
 		// From now on, an older version cannot join with an empty disk.
 		fresh := c.add("d", knows(1))
 		fresh.start()
 		if err := <-fresh.ended; !errors.Is(err, level.ErrUnknown) || !strings.Contains(err.Error(), "was written at level 2, but this version supports only levels up to 1") {
-			t.Errorf("a new node of an older build: %v", err)
+			t.Errorf("a new node with an older version: %v", err)
 		}
 		fresh.ended <- nil
 		if _, registered := nodes[1].running().Node(fresh.id()); registered {
 			t.Error("it was registered")
 		}
 		fresh.become(2)
-		c.comesTo(t, 2)
+		c.awaitLevel(t, 2)
 		// Nor can it start on a data directory that has seen the level.
 		nodes[2].stop()
 		if _, err := openBootstrapState(nodes[2].disk, 99, 1); !errors.Is(err, level.ErrUnknown) {
-			t.Errorf("an older build on a data folder of level 2: %v", err)
+			t.Errorf("an older version on a data directory of level 2: %v", err)
 		}
 		nodes[2].start()
-		c.comesTo(t, 2)
+		c.awaitLevel(t, 2)
 	})
 }
 
@@ -177,13 +177,13 @@ func TestOlderVersionReturningAfterTheRaiseStops(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(knows(2), "a", "b")
 		nodes = append(nodes, c.addAll(knows(1), "c")...)
-		c.comesTo(t, 1)
+		c.awaitLevel(t, 1)
 		eventually(t, time.Minute, "all vote", func() bool { return len(nodes[1].running().Status().Voters) == 3 })
 		late := nodes[0]
 		late.stop()
 		time.Sleep(time.Second)
 		nodes[2].become(2) // the last node is upgraded while a is down
-		c.comesTo(t, 2)
+		c.awaitLevel(t, 2)
 		late.cfg.Self.Level = 1
 		late.start()
 		if err := <-late.ended; !errors.Is(err, level.ErrUnknown) {
@@ -191,7 +191,7 @@ func TestOlderVersionReturningAfterTheRaiseStops(t *testing.T) {
 		}
 		late.ended <- nil
 		late.become(2)
-		c.comesTo(t, 2)
+		c.awaitLevel(t, 2)
 	})
 }
 
@@ -200,9 +200,9 @@ func TestClusterFormsFromMixedVersions(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.addAll(knows(2), "a", "b")
 		c.addAll(knows(1), "c")
-		c.comesTo(t, 1)
+		c.awaitLevel(t, 1)
 		time.Sleep(time.Minute)
-		c.comesTo(t, 1)
+		c.awaitLevel(t, 1)
 	})
 }
 

@@ -74,10 +74,10 @@ func TestVolatileExchangesAreDroppedByAFullRestart(t *testing.T) {
 					return true
 				})
 				c.volatile("after")
-				eventually(t, tt.within, "what was before is gone", func() bool { return !back[0].hasExchange("before") && !back[1].hasExchange("before") })
+				eventually(t, tt.within, "the earlier exchange is gone", func() bool { return !back[0].hasExchange("before") && !back[1].hasExchange("before") })
 				time.Sleep(30 * time.Second)
 				if !back[0].hasExchange("after") || !back[1].hasExchange("after") {
-					t.Error("what came after is gone, too")
+					t.Error("the later exchange is gone too")
 				}
 			})
 		})

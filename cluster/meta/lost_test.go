@@ -44,7 +44,7 @@ func TestNodeThatLostItsVotesDoesNotVoteUntilResynchronized(t *testing.T) {
 			t.Errorf("%s leads without the entry that only %s and %s had", l.id(), leader.id(), forgetful.id())
 		}
 		if !forgetful.running().Status().Lost {
-			t.Error("nobody could take its vote, and it does not wait for that")
+			t.Error("the node did not wait to be demoted")
 		}
 		leader.start()
 		c.awaitReady(time.Minute)
@@ -53,7 +53,7 @@ func TestNodeThatLostItsVotesDoesNotVoteUntilResynchronized(t *testing.T) {
 			eventually(t, 10*time.Second, n.id()+" has the entry", func() bool { return n.has("acknowledged") })
 		}
 		if forgetful.running().Status().Lost {
-			t.Error("it is whole, and says that it is lost")
+			t.Error("the resynchronized node still reports that it is lost")
 		}
 	})
 }

@@ -15,7 +15,7 @@ func TestVotesAreSpreadOverZones(t *testing.T) {
 	}{
 		{"each zone in turn", "aaabbc", []string{"0", "3", "5", "1", "4"}},
 		{"a zone without more nodes", "aaaaab", []string{"0", "5", "1", "2", "3"}},
-		{"one zone: who joined first", "aaaaaa", []string{"0", "1", "2", "3", "4"}},
+		{"one zone: in order of joining", "aaaaaa", []string{"0", "1", "2", "3", "4"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var v view

@@ -111,7 +111,7 @@ func TestMinorityFailsInTime(t *testing.T) {
 				t.Errorf("healed: %v", err)
 			}
 			if !n.has("majority-" + n.cfg.Self.Name) {
-				t.Errorf("healed, but without what the majority declared")
+				t.Errorf("the majority's declaration is missing after the partition healed")
 			}
 		}
 	})
@@ -207,7 +207,7 @@ func TestHangingDiskStopsRun(t *testing.T) {
 			}
 			l.ended <- err
 		case <-time.After(70 * time.Second):
-			t.Error("Run goes on over a hanging disk")
+			t.Error("Run continues despite a hung disk")
 		}
 		l.disk.mu.Lock()
 		l.disk.hang = nil

@@ -27,7 +27,7 @@ func TestCurrentShowsWhatOthersHaveSeen(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !to.has(name) {
-				t.Fatalf("round %d: %s has not what %s had", round, to.id(), from.id())
+				t.Fatalf("round %d: %s lacks a queue that %s had", round, to.id(), from.id())
 			}
 		}
 	})

@@ -19,7 +19,7 @@ import (
 // return or some data remains, an operator must decide.
 func TestGroupIsRecreatedWhenNoReplicaCanReturn(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.obey(t)
+		c.simulateMoves(t)
 		var left atomic.Bool
 		ask := func(cfg *Config) {
 			cfg.Replica = func(context.Context, string, uint64) (peer.Replica, error) {
@@ -30,7 +30,7 @@ func TestGroupIsRecreatedWhenNoReplicaCanReturn(t *testing.T) {
 			}
 		}
 		c.addAll(ask, "a", "b", "c")
-		c.comes(t, 12, "a", "b", "c")
+		c.awaitPlacement(t, 12, "a", "b", "c")
 		if err := c.named("c").running().EnsureGroup(t.Context(), 1); err != nil {
 			t.Fatal(err)
 		}
@@ -43,7 +43,7 @@ func TestGroupIsRecreatedWhenNoReplicaCanReturn(t *testing.T) {
 		old.stop()
 		time.Sleep(time.Minute)
 		if g := single(); g.Life != 0 {
-			t.Errorf("it has begun again, though its node may come back: %+v", g)
+			t.Errorf("the group was recovered although its node may return: %+v", g)
 		}
 		lost, err := c.named("a").running().Lost(t.Context())
 		i := slices.IndexFunc(lost, func(r Remains) bool { return r.Group == single().ID })
@@ -58,9 +58,9 @@ func TestGroupIsRecreatedWhenNoReplicaCanReturn(t *testing.T) {
 
 		left.Store(true)
 		c.lazy.Store(true)
-		heir := single().Heir
+		source := single().Heir
 		for _, n := range c.list() {
-			if n.id() == heir {
+			if n.id() == source {
 				n.stop()
 				c.addAll(ask, n.cfg.Self.Name)
 			}
@@ -86,8 +86,8 @@ func TestGroupRecoveryIsIdempotent(t *testing.T) {
 		s.nodes[id] = Node{ID: id, Name: id}
 	}
 	s.groups[1] = GroupInfo{ID: 1, Replicas: []string{"a", "x", "y"}, Target: []string{"x", "a", "b"}, Preferred: "x", Size: 3, Term: 70, Index: 9}
-	for _, heir := range []string{"a", "b"} {
-		if err := s.forceRecovery(&pb.MetaRenew{Group: 1, Life: 1, Heir: heir}); err != nil {
+	for _, source := range []string{"a", "b"} {
+		if err := s.forceRecovery(&pb.MetaRenew{Group: 1, Life: 1, Heir: source}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -102,7 +102,7 @@ func TestGroupRecoveryIsIdempotent(t *testing.T) {
 		t.Errorf("with a server that is forgotten: %v", err)
 	}
 	if err := s.forceRecovery(&pb.MetaRenew{Group: 2, Life: 1, Heir: "a"}); !errors.Is(err, ErrNotFound) {
-		t.Errorf("a group that is not there: %v", err)
+		t.Errorf("an unknown group: %v", err)
 	}
 }
 

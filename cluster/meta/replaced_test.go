@@ -28,7 +28,7 @@ func TestSnapshotDiscardsUncommittedEntries(t *testing.T) {
 		if err := old.disk.GetLog(before+1, new(raft.Log)); err != nil {
 			t.Fatalf("the deposed leader has appended nothing: %v", err)
 		}
-		eventually(t, time.Minute, "logs that begin behind that entry", func() bool {
+		eventually(t, time.Minute, "logs that begin after that entry", func() bool {
 			first, _ := rest[0].disk.FirstIndex()
 			other, _ := rest[1].disk.FirstIndex()
 			last, _ := rest[0].disk.LastIndex()

@@ -10,10 +10,10 @@ import (
 // Operators' replica changes take effect, and automatic placement does not undo them.
 func TestOperatorsPlaceReplicas(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.obey(t)
+		c.simulateMoves(t)
 		c.addAll(nil, "a", "b", "c", "d", "e")
 		names := []string{"a", "b", "c", "d", "e"}
-		c.comes(t, 20, names...)
+		c.awaitPlacement(t, 20, names...)
 		m := c.named("a").running()
 		group := m.Groups()[0]
 		name := func(id string) string { n, _ := m.Node(id); return n.Name }
@@ -28,7 +28,7 @@ func TestOperatorsPlaceReplicas(t *testing.T) {
 		if now().Preferred != to {
 			t.Errorf("%s is to lead, not %s", now().Preferred, to)
 		}
-		c.comes(t, 20, names...) // every node still leads its share
+		c.awaitPlacement(t, 20, names...) // every node still leads its share
 
 		if err := m.RemoveReplica(t.Context(), group.ID, name(to)); err != nil {
 			t.Fatalf("remove the replica that leads: %v", err)
@@ -63,9 +63,9 @@ func TestOperatorsPlaceReplicas(t *testing.T) {
 
 func TestReplicasThatCannotBePlaced(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.obey(t)
+		c.simulateMoves(t)
 		c.addAll(nil, "a", "b", "c")
-		c.comes(t, 12, "a", "b", "c")
+		c.awaitPlacement(t, 12, "a", "b", "c")
 		m := c.named("a").running()
 		group := m.Groups()[0].ID
 		if err := m.RemoveReplica(t.Context(), group, "b"); !errors.Is(err, ErrNoOther) {

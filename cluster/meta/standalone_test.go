@@ -23,11 +23,11 @@ func TestRestartedNodeCanBeForceRecoveredAlone(t *testing.T) {
 		eventually(t, 10*time.Second, "it has the queue", func() bool { return left.has("q") })
 		c.stopAll()
 		left.start()
-		stranger := c.addAll(nil, "d")[0]
-		if err := stranger.running().StandAlone(t.Context()); !errors.Is(err, ErrNotFound) {
-			t.Errorf("a node that has never joined is to go on alone: %v", err)
+		foreign := c.addAll(nil, "d")[0]
+		if err := foreign.running().StandAlone(t.Context()); !errors.Is(err, ErrNotFound) {
+			t.Errorf("forced recovery of a node that never joined: %v", err)
 		}
-		stranger.stop()
+		foreign.stop()
 		if err := left.running().StandAlone(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -35,7 +35,7 @@ func TestRestartedNodeCanBeForceRecoveredAlone(t *testing.T) {
 		left.start()
 		eventually(t, time.Minute, "it serves alone", func() bool { return isReady(left.running()) })
 		if !left.has("q") {
-			t.Error("what was committed is gone")
+			t.Error("a committed change is lost")
 		}
 	})
 }
@@ -47,14 +47,14 @@ func TestANodeAloneCommitsNothingThatASnapshotHasReplaced(t *testing.T) {
 		snapshot   raft.SnapshotMeta
 		keep, last uint64
 	}{
-		{"the log goes on from the snapshot", raft.SnapshotMeta{Index: 5, Term: 1}, 10, 10},
+		{"the log continues from the snapshot", raft.SnapshotMeta{Index: 5, Term: 1}, 10, 10},
 		{"the log ends before it", raft.SnapshotMeta{Index: 20, Term: 2}, 20, 10},
-		{"what follows it is of an earlier term", raft.SnapshotMeta{Index: 5, Term: 2}, 5, 5},
+		{"later entries have an earlier term", raft.SnapshotMeta{Index: 5, Term: 2}, 5, 5},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			st := Stores{Log: tenEntries(t), Snapshots: listed{list: []*raft.SnapshotMeta{&c.snapshot}}}
 			if keep, err := lastToKeep(st); err != nil || keep != c.keep {
-				t.Errorf("it goes on behind entry %d, %v; want %d", keep, err, c.keep)
+				t.Errorf("the log continues after entry %d, %v; want %d", keep, err, c.keep)
 			}
 			if last, err := st.Log.LastIndex(); err != nil || last != c.last {
 				t.Errorf("the log ends with entry %d, %v; want %d", last, err, c.last)

@@ -172,7 +172,7 @@ func TestSessionsRejectStaleAndDuplicateCommands(t *testing.T) {
 		{"the same again", &pb.MetaBatch{Origin: "a", Epoch: 2, Floor: 5, Commands: []*pb.MetaCommand{put(5, "x")}}, 0},
 		{"a later one first", &pb.MetaBatch{Origin: "a", Epoch: 2, Floor: 5, Commands: []*pb.MetaCommand{put(8, "x")}}, 1},
 		{"an earlier one after it", &pb.MetaBatch{Origin: "a", Epoch: 2, Floor: 5, Commands: []*pb.MetaCommand{put(7, "x"), put(8, "x")}}, 1},
-		{"one that was given up, late", &pb.MetaBatch{Origin: "a", Epoch: 2, Floor: 9, Commands: []*pb.MetaCommand{put(6, "x"), put(9, "x")}}, 1},
+		{"an abandoned command arrives late", &pb.MetaBatch{Origin: "a", Epoch: 2, Floor: 9, Commands: []*pb.MetaCommand{put(6, "x"), put(9, "x")}}, 1},
 		{"an old batch with a lower floor", &pb.MetaBatch{Origin: "a", Epoch: 2, Floor: 5, Commands: []*pb.MetaCommand{put(6, "x")}}, 0},
 		{"another origin", &pb.MetaBatch{Origin: "b", Epoch: 1, Floor: 1, Commands: []*pb.MetaCommand{put(5, "x")}}, 1},
 		{"the next process", &pb.MetaBatch{Origin: "a", Epoch: 3, Floor: 1, Commands: []*pb.MetaCommand{put(5, "x")}}, 1},

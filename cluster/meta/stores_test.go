@@ -125,7 +125,7 @@ func TestStoresFindFlippedBits(t *testing.T) {
 // Stores that replace corrupt ones do not count as existing data until resynchronization has begun.
 func TestReplacementStoresCountOnceResyncBegins(t *testing.T) {
 	for _, tt := range []struct {
-		ledger  *pb.MetaLedger
+		stored  *pb.MetaLedger
 		renewed bool
 		counts  bool
 	}{
@@ -137,15 +137,15 @@ func TestReplacementStoresCountOnceResyncBegins(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if tt.ledger != nil {
-			b, err := encode(tt.ledger)
+		if tt.stored != nil {
+			b, err := encode(tt.stored)
 			if err = errors.Join(err, st.Stable.Set([]byte(bootstrapStateKey), b)); err != nil {
 				t.Fatal(err)
 			}
 		}
 		closer.Close()
 		if _, _, err := Verify(dir, tt.renewed); (err == nil) != tt.counts {
-			t.Errorf("%v, renewed %v: %v", tt.ledger, tt.renewed, err)
+			t.Errorf("%v, renewed %v: %v", tt.stored, tt.renewed, err)
 		}
 	}
 }
@@ -176,14 +176,14 @@ func TestCorruptSnapshotIsALossOnlyIfTheLogCannotReplaceIt(t *testing.T) {
 	}
 	closer.Close()
 	if st, closer, err = OpenStores(dir); err != nil {
-		t.Fatalf("the log has all behind the older one: %v", err)
+		t.Fatalf("the log has all entries after the older snapshot: %v", err)
 	}
 	if err := st.Log.DeleteRange(5, 6); err != nil {
 		t.Fatal(err)
 	}
 	closer.Close()
 	if _, _, err := OpenStores(dir); !errors.Is(err, ErrCorrupt) {
-		t.Errorf("the log lacks entries behind the older one: %v", err)
+		t.Errorf("the log lacks entries after the older snapshot: %v", err)
 	}
 }
 

@@ -18,10 +18,10 @@ func TestSurplus(t *testing.T) {
 	}{
 		{"one more is even", map[string]int{"a": 5, "d": 4}, []GroupInfo{group(1, "a", "b", "d")}, 0},
 		{"two more are not", map[string]int{"a": 6, "d": 4}, []GroupInfo{group(1, "a", "b", "d")}, 1},
-		{"nobody gives what is his", map[string]int{"a": 4, "d": 0}, []GroupInfo{group(1, "a", "b", "d")}, 0},
-		{"who has most gives", map[string]int{"a": 6, "b": 7, "d": 4}, []GroupInfo{group(1, "a", "b", "d"), group(2, "b", "a", "c")}, 2},
-		{"best what is there", map[string]int{"a": 6, "d": 4}, []GroupInfo{group(1, "a", "b", "c"), group(2, "a", "b", "d")}, 2},
-		{"not what is moving", map[string]int{"a": 6, "d": 4}, []GroupInfo{moving}, 0},
+		{"every node keeps its share", map[string]int{"a": 4, "d": 0}, []GroupInfo{group(1, "a", "b", "d")}, 0},
+		{"the node with the most groups gives one", map[string]int{"a": 6, "b": 7, "d": 4}, []GroupInfo{group(1, "a", "b", "d"), group(2, "b", "a", "c")}, 2},
+		{"an existing replica is preferred", map[string]int{"a": 6, "d": 4}, []GroupInfo{group(1, "a", "b", "c"), group(2, "a", "b", "d")}, 2},
+		{"moving groups are skipped", map[string]int{"a": 6, "d": 4}, []GroupInfo{moving}, 0},
 	}
 	ten := &leaderState{m: &Meta{cfg: Config{GroupsPerNode: 4, Replicas: 3}}}
 	for _, tt := range tests {

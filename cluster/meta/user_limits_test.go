@@ -12,7 +12,7 @@ import (
 func TestUserQuotasNeedLevel3(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(knows(level.Second), "a", "b", "c")
-		c.comesTo(t, level.Second)
+		c.awaitLevel(t, level.Second)
 		m := nodes[0].running()
 		if err := errors.Join(m.PutUser(t.Context(), auth.User{Name: "eve"}), m.SetUserLimits(t.Context(), "eve", map[string]int64{MaxChannels: 5})); err != nil {
 			t.Fatal(err)
@@ -25,7 +25,7 @@ func TestUserQuotasNeedLevel3(t *testing.T) {
 		for _, n := range nodes {
 			n.become(level.Third)
 		}
-		c.comesTo(t, level.Third)
+		c.awaitLevel(t, level.Third)
 		m = nodes[0].running()
 		for _, name := range topology.Quotas() {
 			if err := m.SetUserLimits(t.Context(), "eve", map[string]int64{name: 1}); err != nil || m.UserLimits("eve")[name] != 1 {

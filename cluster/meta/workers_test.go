@@ -57,7 +57,7 @@ func TestWorkersNeedLevel3AndAreInTheSnapshot(t *testing.T) {
 func TestTheNextOwnerWaitsUntilAnIsolatedOneIsFenced(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(knows(level.Third), "a", "b", "c")
-		c.comesTo(t, level.Third)
+		c.awaitLevel(t, level.Third)
 		var wanted []workerstate.Wanted
 		for i := range nodes {
 			wanted = append(wanted, workerstate.Wanted{Key: workerstate.Key{Kind: workerstate.Shovel, VHost: "/", Name: fmt.Sprint(i)}})
@@ -130,7 +130,7 @@ func (c *simCluster) workersOf(n *simNode) (count int) {
 func TestWorkersLeaveALiveNodeThatDoesNotRenewItsLease(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(knows(level.Third), "a", "b", "c")
-		c.comesTo(t, level.Third)
+		c.awaitLevel(t, level.Third)
 		silent := c.follower()
 		for _, n := range nodes {
 			if n != silent {
@@ -157,7 +157,7 @@ func TestWorkersLeaveALiveNodeThatDoesNotRenewItsLease(t *testing.T) {
 func TestTheWorkersOfAForgottenNodeMove(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(knows(level.Third), "a", "b", "c")
-		c.comesTo(t, level.Third)
+		c.awaitLevel(t, level.Third)
 		c.awaitVoters(3)
 		leader, lost := c.leader().running(), c.follower()
 		manageWorkers(nodes)

@@ -55,21 +55,21 @@ func TestRefusedPeersAreLoggedOnceOnBothSides(t *testing.T) {
 				if err := call(t, b, "a@1"); err != nil {
 					t.Fatalf("a node of the cluster is refused: %v", err)
 				}
-				stranger := startNodeOn(t, test.caller, test.epoch, otherListener(network), addresses{}, network.Dialer("elsewhere"), test.options...)
+				foreign := startNodeOn(t, test.caller, test.epoch, otherListener(network), addresses{}, network.Dialer("elsewhere"), test.options...)
 				for range 3 {
-					err := call(t, stranger, test.meant)
+					err := call(t, foreign, test.meant)
 					if !Refused(err) || !strings.Contains(err.Error(), test.want) {
 						t.Fatalf("call = %v, want a refusal: %s", err, test.want)
 					}
 				}
 				time.Sleep(time.Minute) // the refused node keeps retrying its link
 				if n := a.log.count("refused a request from a peer"); n != 1 {
-					t.Errorf("%d lines where the stranger was refused, want 1:\n%s", n, a.log)
+					t.Errorf("the refusing node logged %d lines, want 1:\n%s", n, a.log)
 				}
-				if n := stranger.log.count("peer refused a request from this node"); n != 1 {
-					t.Errorf("%d lines at the stranger, want 1:\n%s", n, stranger.log)
+				if n := foreign.log.count("peer refused a request from this node"); n != 1 {
+					t.Errorf("the refused node logged %d lines, want 1:\n%s", n, foreign.log)
 				}
-				if stranger.conns.Up(test.meant) {
+				if foreign.conns.Up(test.meant) {
 					t.Errorf("a refused link counts as up")
 				}
 			})

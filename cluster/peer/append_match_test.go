@@ -36,7 +36,7 @@ func (l led) take(term, prev, prevTerm, commit uint64, terms ...uint64) bool {
 	}
 	var resp raft.AppendEntriesResponse
 	if err := l.from.AppendEntries("b@1", "b@1", r, &resp); err != nil {
-		l.t.Fatalf("entries behind %d: %v", prev, err)
+		l.t.Fatalf("entries after %d: %v", prev, err)
 	}
 	synctest.Wait()
 	return resp.Success
@@ -81,7 +81,7 @@ func TestEntriesThatWereAppliedNeedNotBeCompared(t *testing.T) {
 		{"a probe", 2, nil, []byte{2, 2, 2}},
 		{"entries that it has applied", 2, []uint64{2}, []byte{2, 2, 2}},
 		{"entries that go further", 2, []uint64{2, 2, 3, 3}, []byte{2, 2, 2, 3, 3}},
-		{"entries in place of those behind the snapshot", 4, []uint64{3}, []byte{2, 2, 2, 3}},
+		{"entries that replace those after the snapshot", 4, []uint64{3}, []byte{2, 2, 2, 3}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -110,10 +110,10 @@ func TestEntriesThatWereNotAppliedAreCompared(t *testing.T) {
 		f := startLed(t)
 		f.take(2, 1, 1, 2, 2, 2, 2)
 		if f.take(4, 3, 3, 4, 4) {
-			t.Error("an entry was taken behind one of another term")
+			t.Error("an entry was accepted despite a mismatched previous term")
 		}
 		if f.take(3, 1, 1, 2, 2) {
-			t.Error("a deposed leader was told yes")
+			t.Error("a deposed leader's request succeeded")
 		}
 		f.wantApplied(2)
 	})

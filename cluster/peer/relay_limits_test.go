@@ -49,7 +49,7 @@ func TestRelayServesOnlyMembersAndReachesOnlyMembers(t *testing.T) {
 			{"a member", a, "c@1", codes.OK},
 			{"a caller of another cluster", foreign, "c@1", codes.PermissionDenied},
 			{"a caller without a cluster", fresh, "c@1", codes.FailedPrecondition},
-			{"a target that is no member", a, "x@1", codes.Unavailable},
+			{"a target that is not a member", a, "x@1", codes.Unavailable},
 			{"an address as the target", a, "c:1", codes.Unavailable},
 			{"the relay as the target", a, "b@1", codes.InvalidArgument},
 			{"the caller as the target", a, "a@1", codes.InvalidArgument},

@@ -135,7 +135,7 @@ func TestLeaseExpiresBeforeAnotherLeaderIsElected(t *testing.T) {
 		network.Partition([]string{name}, []string{"a", "b", "c"})
 		await(t, "the end of the lease", 600*time.Millisecond, func() bool { return !leader.transport.Lease().After(time.Now()) })
 		if took := time.Since(cut); took > 510*time.Millisecond {
-			t.Errorf("a leader that hears nobody has a lease for %v", took)
+			t.Errorf("an isolated leader has a lease for %v", took)
 		}
 		if leaderOf(without(members, leader)) != nil {
 			t.Errorf("two leaders at once")

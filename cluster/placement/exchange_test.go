@@ -18,9 +18,9 @@ func TestExchange(t *testing.T) {
 		more, less uint64
 	}{
 		{"a full group for an empty one", []Group{group(1, 50, "a"), group(2, 50, "a"), group(3, 0, "b")}, 1, 3},
-		{"one that is all there is stays", []Group{group(1, 50, "a"), group(2, 0, "b")}, 0, 0},
+		{"a single group stays", []Group{group(1, 50, "a"), group(2, 0, "b")}, 0, 0},
 		{"a tenth is even", []Group{group(1, 55, "a"), group(2, 4, "a"), group(3, 53, "b"), group(4, 0, "b")}, 0, 0},
-		{"what brings them nearest", []Group{group(1, 70, "a"), group(2, 30, "a"), group(3, 20, "b")}, 1, 3},
+		{"the most balancing swap is chosen", []Group{group(1, 70, "a"), group(2, 30, "a"), group(3, 20, "b")}, 1, 3},
 		{"rather where replicas are", []Group{group(1, 50, "a"), group(2, 50, "a", "b"), group(3, 0, "b")}, 2, 3},
 		{"nothing for nor from closed nodes", []Group{group(1, 50, "a"), group(2, 50, "a"), group(3, 0, "c")}, 0, 0},
 		{"a few stay where their clients are", []Group{group(1, 4, "a"), group(2, 4, "a"), group(3, 0, "b")}, 0, 0},

@@ -20,7 +20,7 @@ func TestChoose(t *testing.T) {
 		{"each zone gets one before any gets two", zoned, []string{"a"}, 3, []string{"a", "d", "e"}},
 		{"a fourth goes to the least loaded of the zones", zoned, []string{"a"}, 4, []string{"a", "d", "e", "b"}},
 		{"without zones load decides, then the ID", flat, []string{"a"}, 3, []string{"a", "b", "d"}},
-		{"too few nodes give what there is", flat[:2], []string{"a"}, 3, []string{"a", "b"}},
+		{"fewer nodes than replicas", flat[:2], []string{"a"}, 3, []string{"a", "b"}},
 		{"enough to keep adds nothing", flat, []string{"c", "a", "b"}, 3, []string{"c", "a", "b"}},
 		{"an unknown node is kept", flat[:2], []string{"x"}, 2, []string{"x", "b"}},
 		{"nothing to keep", flat, nil, 1, []string{"b"}},
@@ -90,7 +90,7 @@ func TestWithout(t *testing.T) {
 	}{
 		{"another node takes its place", nodes, []string{"a", "b", "c"}, []string{"a", "c", "d"}, true},
 		{"one too many just goes", nodes, []string{"a", "b", "c", "d"}, []string{"a", "c", "d"}, true},
-		{"nobody could take it", nodes[:3], []string{"a", "b", "c"}, []string{"a", "c"}, false},
+		{"no node can take the replica", nodes[:3], []string{"a", "b", "c"}, []string{"a", "c"}, false},
 		{"there were too few before", nodes[:2], []string{"b"}, []string{"a"}, true},
 	} {
 		if got, ok := Without(tt.nodes, tt.replicas, "b", 3); !slices.Equal(got, tt.want) || ok != tt.ok {

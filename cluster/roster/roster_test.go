@@ -188,9 +188,9 @@ func TestMaintenanceOfAnotherNode(t *testing.T) {
 		}
 	}
 	if err := c["a"].MaintainNode(ctx, "b", false); err == nil || !strings.Contains(err.Error(), "nothing to do") {
-		t.Errorf("what the node says is not told: %v", err)
+		t.Errorf("the node's error was not returned: %v", err)
 	}
 	if err := c["a"].MaintainNode(ctx, "gone", true); err == nil {
-		t.Error("a node that there is not was drained")
+		t.Error("an unknown node was drained")
 	}
 }

@@ -278,7 +278,7 @@ func TestRenewedCertificatesAreUsedWithoutARestart(t *testing.T) {
 		renewed := o.files(t, "alpha", bothUsages...)
 		touch(t, renewed, time.Now().Add(time.Minute))
 		if keys.own.latest() != first {
-			t.Fatal("the files were looked at again before the interval was over")
+			t.Fatal("the files were checked again before the interval was over")
 		}
 		time.Sleep(reloadInterval)
 		second := keys.own.latest()

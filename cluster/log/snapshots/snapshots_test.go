@@ -55,10 +55,10 @@ func TestList(t *testing.T) {
 	}{
 		{"the newest comes first", func(*testing.T, string, string) {}, 20, nil},
 		{"one that cannot be read now is not left out", func(t *testing.T, _, newest string) { replace(t, meta(newest), metaName) }, 0, syscall.ELOOP},
-		{"one that is damaged is, for an older one", func(t *testing.T, _, newest string) { truncate(t, meta(newest)) }, 10, nil},
-		{"one in a sector that cannot be read is damaged", func(t *testing.T, _, newest string) { replace(t, meta(newest), "/proc/self/mem") }, 10, nil},
+		{"one that is corrupt is, for an older one", func(t *testing.T, _, newest string) { truncate(t, meta(newest)) }, 10, nil},
+		{"one in a sector that cannot be read is corrupt", func(t *testing.T, _, newest string) { replace(t, meta(newest), "/proc/self/mem") }, 10, nil},
 		{"one that is being removed is none", func(t *testing.T, older, _ string) { os.Remove(meta(older)) }, 20, nil},
-		{"damaged ones alone are not nothing", func(t *testing.T, older, newest string) {
+		{"corrupt ones alone are not nothing", func(t *testing.T, older, newest string) {
 			truncate(t, meta(older))
 			truncate(t, meta(newest))
 		}, 0, log.ErrCorrupt},

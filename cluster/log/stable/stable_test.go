@@ -220,7 +220,7 @@ func TestFailedWriteStopsTheStore(t *testing.T) {
 		t.Fatal("written to a closed file")
 	}
 	if err := s.Run(t.Context()); err == nil {
-		t.Fatal("run goes on")
+		t.Fatal("Run did not return")
 	}
 	if v, err := s.Group(1).Get([]byte("x")); string(v) != "1" || err != nil {
 		t.Fatalf("%q, %v", v, err)

@@ -137,7 +137,7 @@ func TestStreams(t *testing.T) {
 		}
 		n.Heal()
 		if _, err := echo(conn, "hello"); err == nil {
-			t.Error("a stream goes on after it lost something")
+			t.Error("a stream continues after losing data")
 		}
 	})
 }
