@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/edge"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
@@ -78,10 +79,8 @@ func (d *Definitions) awaitCleanup(ctx context.Context, kind, name string, pendi
 		if !pending() {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pause) {
 			return fmt.Errorf("%s %q is about to be removed, or the node that holds it does not respond: %w", kind, name, leader.ErrUnavailable)
-		case <-time.After(pause):
 		}
 		bounded, cancel := context.WithDeadline(ctx, deadline)
 		err := d.Current(bounded)
@@ -182,10 +181,8 @@ func (d *Definitions) redeclareQueue(ctx context.Context, q *topology.Queue, dec
 		if renewed, err := d.renewExpiry(ctx, r.Queue); renewed || err != nil {
 			return r, err
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pause) {
 			return topology.Result{}, fmt.Errorf("queue %q has expired and is still being deleted: %w", q.Name, leader.ErrUnavailable)
-		case <-time.After(pause):
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/edge"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
@@ -288,10 +289,9 @@ func (d *Definitions) placeReplicated(ctx context.Context, locator string, size 
 		if group = d.emptiest(led); group != 0 {
 			return group, nil
 		}
-		select { // retry, because a new cluster has no groups yet and elections take time
-		case <-ctx.Done():
+		// Retry, because a new cluster has no groups yet and elections take time.
+		if !wait.Sleep(ctx, min(10*time.Millisecond<<min(tries, 4), 100*time.Millisecond)) {
 			return 0, fmt.Errorf("no queue group has a leader: %w", leader.ErrUnavailable)
-		case <-time.After(min(10*time.Millisecond<<min(tries, 4), 100*time.Millisecond)):
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/meta"
 	"github.com/warrenmq/warren/cluster/tick"
 )
@@ -59,12 +60,7 @@ func NewGroups(self string, m GroupsMeta, host *group.Host, logger *slog.Logger)
 
 // Run follows the meta group until ctx ends.
 func (g *Groups) Run(ctx context.Context) error {
-	g.meta.WatchGroups(func([]meta.GroupInfo) {
-		select {
-		case g.wake <- struct{}{}:
-		default:
-		}
-	})
+	g.meta.WatchGroups(func([]meta.GroupInfo) { wait.Signal(g.wake) })
 	for {
 		again := g.pass(ctx)
 		var soon <-chan time.Time

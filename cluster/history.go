@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/edge"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
 const (
@@ -111,9 +112,7 @@ func (d *Definitions) readHistory(ctx context.Context, history queue.ID) ([]queu
 				return kept, err
 			}
 		}
-		select {
-		case <-time.After(replayAgain):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, replayAgain) {
 			return nil, ctx.Err()
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 	"github.com/warrenmq/warren/cluster/edge"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
 // Leading holds the dependencies that a node needs to lead groups.
@@ -47,10 +48,7 @@ func (l *Leading) Lead(ctx context.Context, group, term uint64, log leader.Log) 
 		if err := l.leadOnce(ctx, group, term, log); err == nil {
 			return
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(100 * time.Millisecond):
-		}
+		wait.Sleep(ctx, 100*time.Millisecond)
 		settled(ctx, log)
 	}
 }

@@ -88,7 +88,8 @@ func (c *Figures) addMeta(f *metrics.Families) {
 	s := c.Meta.Status()
 	raft(f, s.Term, s.Committed, s.Last, s.Applied, "ra_system", "coordination", "queue", "meta group")
 	f.Gauge("warren_meta_leader_known", "1 if this node knows the leader of the meta group, otherwise 0.", one(s.Leader != ""))
-	f.Gauge("warren_meta_lease_failing", "1 if this node cannot confirm publishes because it cannot verify that its definitions are current (renew its metadata lease), otherwise 0.", one(s.LeaseFailing))
+	f.Gauge("warren_meta_lease_failing", "1 if this node cannot confirm publishes because it cannot verify that "+
+		"its definitions are current (renew its metadata lease), otherwise 0.", one(s.LeaseFailing))
 	f.Gauge("warren_meta_leading", "1 if this node leads the meta group, otherwise 0.", one(s.Leader == c.Self))
 	f.Gauge("warren_meta_voters", "Voting members of the meta group.", float64(len(s.Voters)))
 	f.Gauge("warren_cluster_level", "Cluster level: the version of the replicated state machines. It rises after all nodes are upgraded.", float64(s.Level))
@@ -156,13 +157,16 @@ func (c *Figures) addGroup(f *metrics.Families, r *group.Figures) {
 		f.Gauge("warren_raft_snapshot_bytes", "Size of the queue group's latest snapshot.", float64(r.SnapshotBytes), "group", id)
 	}
 	if !r.SnapshotAt.IsZero() {
-		f.Gauge("warren_raft_snapshot_age_seconds", "Age of the queue group's latest snapshot. Absent until this node has taken a snapshot since it started.", time.Since(r.SnapshotAt).Seconds(), "group", id)
+		f.Gauge("warren_raft_snapshot_age_seconds", "Age of the queue group's latest snapshot. "+
+			"Absent until this node has taken a snapshot since it started.", time.Since(r.SnapshotAt).Seconds(), "group", id)
 	}
 	for _, follower := range r.Followers {
 		if !follower.Heard.IsZero() {
 			labels := []string{"group", id, "follower", security.NodeName(follower.ServerID)}
-			f.Gauge("warren_raft_follower_lag_entries", "Replication lag of the follower, in log entries. Reported by the leader.", float64(r.Last-min(follower.Last, r.Last)), labels...)
-			f.Gauge("warren_raft_follower_lag_bytes", "Approximate replication lag of the follower, in bytes. Reported by the leader.", float64(follower.Behind), labels...)
+			f.Gauge("warren_raft_follower_lag_entries", "Replication lag of the follower, in log entries. Reported by the leader.",
+				float64(r.Last-min(follower.Last, r.Last)), labels...)
+			f.Gauge("warren_raft_follower_lag_bytes", "Approximate replication lag of the follower, in bytes. Reported by the leader.",
+				float64(follower.Behind), labels...)
 		}
 	}
 }
@@ -170,16 +174,20 @@ func (c *Figures) addGroup(f *metrics.Families, r *group.Figures) {
 func (c *Figures) addPublishing(f *metrics.Families) {
 	for _, w := range c.Edge.Ways() {
 		leader := []string{"leader", security.NodeName(w.Node), "forwarded", strconv.FormatBool(w.Node != c.Self)}
-		f.Counter("warren_published_messages_total", "Messages published through this node that their queue's leader has confirmed or rejected, by leader.", w.Messages, leader...)
+		f.Counter("warren_published_messages_total",
+			"Messages published through this node that their queue's leader has confirmed or rejected, by leader.", w.Messages, leader...)
 		f.Counter("warren_published_batches_total", "Batches of published messages that a queue leader has confirmed or rejected, by leader.", w.Batches, leader...)
-		f.Seconds("warren_published_seconds_total", "Total time that batches of published messages waited for a queue leader's response, by leader.", w.Waited.Seconds(), leader...)
+		f.Seconds("warren_published_seconds_total", "Total time that batches of published messages waited for a queue leader's response, by leader.",
+			w.Waited.Seconds(), leader...)
 	}
-	f.Gauge("warren_unconfirmed_bytes", "Size of the published messages that this node holds until their queue leaders confirm or reject them.", float64(c.Edge.UnansweredBytes()))
+	f.Gauge("warren_unconfirmed_bytes", "Size of the published messages that this node holds until their queue leaders confirm or reject them.",
+		float64(c.Edge.UnansweredBytes()))
 }
 
 func (c *Figures) addGossip(f *metrics.Families) {
 	if score, started := c.Gossip.Health(); started {
-		f.Gauge("warren_gossip_health_score", "Gossip health of this node. 0 is healthy. Higher values suggest that this node is overloaded or has network problems.", float64(score))
+		f.Gauge("warren_gossip_health_score",
+			"Gossip health of this node. 0 is healthy. Higher values suggest that this node is overloaded or has network problems.", float64(score))
 	}
 	for _, m := range c.Gossip.Members() {
 		if trip := c.Gossip.RoundTrip(m.ID); m.Alive && trip > 0 {

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/tick"
 )
 
@@ -77,12 +78,7 @@ func (r *reconciler) noteAll() {
 	r.signal()
 }
 
-func (r *reconciler) signal() {
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
-}
+func (r *reconciler) signal() { wait.Signal(r.wake) }
 
 // plan lists the differences between a group and the definitions.
 type plan struct {

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
 // A queue's settings reach its group in two ways. The node that changes a definition sends them before it responds,
@@ -87,10 +88,8 @@ func (r *reconciler) verifySettings(ctx context.Context) bool {
 			return true
 		}
 		r.logger.Debug("cannot verify the settings of a queue group; will retry", "group", r.group, "error", err)
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, 100*time.Millisecond) {
 			return false
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
 const (
@@ -70,12 +71,7 @@ func (u *unused) push(id queue.ID) {
 	u.signal()
 }
 
-func (u *unused) signal() {
-	select {
-	case u.wake <- struct{}{}:
-	default:
-	}
-}
+func (u *unused) signal() { wait.Signal(u.wake) }
 
 // pop returns the next queue, and wakes another worker if more are ready.
 func (u *unused) pop() (id queue.ID, ok bool) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/tick"
 )
 
@@ -285,10 +286,7 @@ func (a *Alarms) set(change func(*Status)) {
 	a.mu.Lock()
 	change(&a.status)
 	a.mu.Unlock()
-	select {
-	case a.measure <- struct{}{}:
-	default:
-	}
+	wait.Signal(a.measure)
 }
 
 // Status returns this node's latest measurements.

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -31,7 +32,8 @@ var (
 	errSplit        = errors.New("a committed transaction was not yet applied in all of its queue groups")
 	errDeletedQueue = errors.New("a deleted queue still has dead letters for other queues")
 	errMoreGroups   = errors.New("a new queue or a transaction involved another queue group")
-	errOlderLeader  = errors.New("a queue group's leader runs an older version of Warren, which cannot pause for a backup; finish the upgrade, or stop the clients")
+	errOlderLeader  = errors.New("a queue group's leader runs an older version of Warren, which cannot pause for a backup; " +
+		"finish the upgrade, or stop the clients")
 )
 
 // Cut captures replicated queues as they all were at one instant during the call. No transaction is partly applied
@@ -84,9 +86,7 @@ func (k *cutter) run(ctx context.Context) (*Capture, error) {
 		case failures == maxAttempts || time.Since(began) > retryPeriod:
 			return nil, fmt.Errorf("cannot capture all queues at one instant; run the backup again. The last attempt failed: %w", err)
 		}
-		select {
-		case <-time.After(backoff):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, backoff) {
 			return nil, context.Cause(ctx)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/backup"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/cluster/group"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -24,7 +25,8 @@ var (
 	errNoReplica = errors.New("it has no replica of the group")
 	errNoLeader  = errors.New("the group has no reachable leader; a majority of its replicas must be running")
 	errTimeout   = fmt.Errorf("timed out after %v", stepTimeout)
-	errDiskAlarm = errors.New("a disk alarm was raised, and the backup was keeping disk space from being freed; add disk space, or back up when the backlog is smaller")
+	errDiskAlarm = errors.New("a disk alarm was raised, and the backup was keeping disk space from being freed; " +
+		"add disk space, or back up when the backlog is smaller")
 
 	errNoRunningReplica   = errors.New("none of its replicas is on a running node")
 	errNoBackups          = errors.New("its version of Warren does not support backups; finish the upgrade first")
@@ -81,9 +83,7 @@ func (s *Service) catchUp(ctx context.Context, g *group.Group, step *pb.BackupSt
 		if errors.Is(err, errNoBackups) {
 			return nil, fmt.Errorf("%w: %w", errLeaderHasNoBackups, err)
 		}
-		select {
-		case <-time.After(retryPause):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, retryPause) {
 			return nil, fmt.Errorf("%w (%w)", errNoLeader, err)
 		}
 	}

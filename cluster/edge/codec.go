@@ -339,7 +339,8 @@ func fromRequest(r *pb.ConsumeRequest) (leader.Request, bool) {
 		return leader.Get{Sub: r.Get.Sub, Queue: queue.ID(r.Get.Queue), NoAck: r.Get.NoAck}, true
 	case *pb.ConsumeRequest_Settle:
 		return leader.Settle{Sub: r.Settle.Sub, Queue: queue.ID(r.Settle.Queue), Number: r.Settle.Number,
-			Answer: leader.Answer(cmp.Or(r.Settle.RefinedAnswer, r.Settle.Answer)), Spans: fromSpans(r.Settle.Spans), Modification: fromModification(r.Settle.Modification)}, true
+			Answer: leader.Answer(cmp.Or(r.Settle.RefinedAnswer, r.Settle.Answer)), Spans: fromSpans(r.Settle.Spans),
+			Modification: fromModification(r.Settle.Modification)}, true
 	case *pb.ConsumeRequest_Drain:
 		return leader.Drain{Sub: r.Drain.Sub, KeepCredit: r.Drain.KeepCredit}, true
 	case *pb.ConsumeRequest_Credit:

@@ -30,7 +30,8 @@ func (e *Edge) ListScheduled(ctx context.Context, id queue.ID, q leader.Schedule
 }
 
 // errOutcomeUnknown reports a cancellation that may have succeeded in an attempt whose response was lost.
-var errOutcomeUnknown = fmt.Errorf("%w: the request was interrupted, and the message is no longer scheduled; it was either canceled or released", leader.ErrUnavailable)
+var errOutcomeUnknown = fmt.Errorf("%w: the request was interrupted, and the message is no longer scheduled; it was either canceled or released",
+	leader.ErrUnavailable)
 
 // ChangeScheduled cancels or reschedules messages at their queue's leader, and returns how many there were. It needs
 // level 3. The count omits messages that were canceled by an attempt whose response was lost. If that leaves none,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	pb "github.com/warrenmq/warren/proto"
 )
 
@@ -188,7 +189,10 @@ func (e *Edge) Announced(group, term uint64, node string) bool {
 	if s != nil {
 		s.moved(node)
 	}
-	return a != nil && a.announced(node, term)
+	if a == nil {
+		return false
+	}
+	return a.announced(node, term)
 }
 
 // Announce tells another node's edge that this node leads a group.
@@ -242,10 +246,7 @@ func (o *outbox[T]) put(item T) {
 	o.mu.Lock()
 	o.items = append(o.items, item)
 	o.mu.Unlock()
-	select {
-	case o.ready <- struct{}{}:
-	default:
-	}
+	wait.Signal(o.ready)
 }
 
 // wait returns when the sending goroutine has ended.

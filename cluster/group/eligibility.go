@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
 // transferRetryPause is the delay before failed leadership transfers are retried.
@@ -50,10 +52,8 @@ func (h *Host) HandOver(ctx context.Context) (left int) {
 		if left == int(noTarget.Load()) {
 			return left
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, transferRetryPause) {
 			return left
-		case <-time.After(transferRetryPause):
 		}
 	}
 }

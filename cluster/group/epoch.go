@@ -32,7 +32,8 @@ var keyEpoch = []byte("Life")
 
 var (
 	errStaleEpoch    = errors.New("replica is stale: it belongs to an earlier recovery epoch of its queue group")
-	errSourceCorrupt = errors.New("this replica is the recovery source of its queue group but is corrupt; force recovery again from another replica, or with empty queues")
+	errSourceCorrupt = errors.New("this replica is the recovery source of its queue group but is corrupt; " +
+		"force recovery again from another replica, or with empty queues")
 )
 
 // isStale reports whether this node's replica of a group belongs to an earlier recovery epoch than the latest one
@@ -130,7 +131,8 @@ func (g *Group) settleLost(ctx context.Context) error {
 		return err
 	}
 	if len(commands) > 0 {
-		g.logger.Warn("completing recovery: removing messages that the lost replicas had already removed and whose bodies are no longer stored", "queues", len(commands))
+		g.logger.Warn("completing recovery: removing messages that the lost replicas had already removed and whose bodies are no longer stored",
+			"queues", len(commands))
 		err := g.callRaft(func() raft.Future {
 			return g.raft.ApplyLog(raft.Log{Data: queue.EncodeCommands(commands...)}, proposeTimeout)
 		})

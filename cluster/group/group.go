@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/level"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/log"
 )
 
@@ -311,10 +312,8 @@ func (g *Group) lead(ctx context.Context) {
 		// A leadership transfer is in progress, or nothing can be committed. Either another node takes over or a retry
 		// succeeds.
 		g.logger.Warn("new queue group leader cannot commit log entries yet; retrying", "error", err)
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, barrierPause) {
 			return
-		case <-time.After(barrierPause):
 		}
 	}
 	switch err := g.fsm.caughtUp(); {

@@ -4,6 +4,8 @@ import (
 	"sort"
 	"sync"
 	"time"
+
+	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
 // growth tracks how much a group's log has grown since the last snapshot, and how its bytes are distributed. It decides
@@ -75,12 +77,7 @@ func (g *growth) checkDue(empty bool) {
 }
 
 // signal reports that a snapshot is due.
-func (g *growth) signal() {
-	select {
-	case g.due <- struct{}{}:
-	default:
-	}
-}
+func (g *growth) signal() { wait.Signal(g.due) }
 
 // scheduleIdleCheck makes sure that an idle group releases its log, because publishers may be blocked on exactly
 // that disk space. A log smaller than the part that is always retained is not worth a snapshot. The caller holds

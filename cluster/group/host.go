@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -242,18 +243,13 @@ func (h *Host) Run(ctx context.Context) error {
 
 // list returns the groups sorted by ID. The caller holds mu.
 func (h *Host) list() []*Group {
-	groups := make([]*Group, 0, len(h.groups))
-	for _, g := range h.groups {
-		groups = append(groups, g)
-	}
-	slices.SortFunc(groups, func(a, b *Group) int {
-		if a.id < b.id {
-			return -1
-		}
-		return 1
-	})
+	groups := slices.AppendSeq(make([]*Group, 0, len(h.groups)), maps.Values(h.groups))
+	slices.SortFunc(groups, func(a, b *Group) int { return cmp.Compare(a.id, b.id) })
 	return groups
 }
+
+// stopping reports whether Run's context is canceled. The caller holds mu.
+func (h *Host) stopping() bool { return h.ctx != nil && h.ctx.Err() != nil }
 
 // Groups returns the groups that are open on this node, sorted by ID.
 func (h *Host) Groups() []*Group {
@@ -299,7 +295,7 @@ func (h *Host) Ensure(id uint64, initial []string) error {
 	if l := h.discarding[id]; l != nil {
 		l.reopen = true
 	}
-	if h.groups[id] != nil || h.isOpening(id) || h.discarding[id] != nil || (h.ctx != nil && h.ctx.Err() != nil) {
+	if h.groups[id] != nil || h.isOpening(id) || h.discarding[id] != nil || h.stopping() {
 		defer h.mu.Unlock()
 		return nil
 	}
@@ -335,7 +331,7 @@ func (h *Host) Ensure(id uint64, initial []string) error {
 		h.mu.Unlock()
 		return fmt.Errorf("open group %d: %w", id, err)
 	}
-	if h.ctx != nil && h.ctx.Err() != nil {
+	if h.stopping() {
 		h.mu.Unlock()
 		return errors.Join(h.ctx.Err(), g.stop())
 	}
@@ -390,7 +386,7 @@ func (h *Host) startGroup(g *Group) {
 func (h *Host) Retire(id uint64) error {
 	h.mu.Lock()
 	g := h.groups[id]
-	if g == nil || (h.ctx != nil && h.ctx.Err() != nil) { // Run stops all remaining groups when it returns
+	if g == nil || h.stopping() { // Run stops all remaining groups when it returns
 		h.mu.Unlock()
 		return nil
 	}

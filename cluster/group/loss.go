@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/log"
 )
 
@@ -60,10 +61,8 @@ func (g *Group) serve(ctx context.Context, term uint64) {
 // lose removes the messages of an entry from all queues, and logs which they were.
 func (g *Group) lose(ctx context.Context, index uint64) error {
 	for g.barrier(ctx) != nil { // the stopped engine's proposals must be applied before the next engine starts
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, barrierPause) {
 			return ctx.Err()
-		case <-time.After(barrierPause):
 		}
 	}
 	var commands []queue.Command

@@ -66,8 +66,10 @@ func (l *raftLog) readRepaired(index uint64, entry *raft.Log, err error) error {
 	if r == nil {
 		return err
 	}
-	if !g.isCutOff.Load() && g.repairer.await(index, err) {
-		err = l.Entries.GetLog(index, entry)
+	if !g.isCutOff.Load() {
+		if g.repairer.await(index, err) {
+			err = l.Entries.GetLog(index, entry)
+		}
 	}
 	if !errors.Is(err, log.ErrCorruptRecord) || applied() {
 		return err

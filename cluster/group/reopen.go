@@ -6,7 +6,7 @@ func (h *Host) reopen(g *Group, why string) {
 	for h.opening[g.id] == g { // the request came while the replica was still opening
 		h.opened.Wait()
 	}
-	if h.groups[g.id] != g || (h.ctx != nil && h.ctx.Err() != nil) {
+	if h.groups[g.id] != g || h.stopping() {
 		h.mu.Unlock()
 		return // it is already being closed
 	}

@@ -167,7 +167,7 @@ func (h *Host) beginDiscard(id uint64, only *Group, l *discardState) error {
 		defer h.mu.Unlock()
 		return nil
 	}
-	if known := h.discarding[id]; known != nil || (h.ctx != nil && h.ctx.Err() != nil) {
+	if known := h.discarding[id]; known != nil || h.stopping() {
 		if known != nil {
 			known.reopen = known.reopen || l.reopen
 		}

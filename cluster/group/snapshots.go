@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
 // SnapshotLimits control how often snapshots are taken, and how much of the log is kept for lagging followers. Zero
@@ -68,10 +70,8 @@ func (g *Group) takeSnapshots(ctx context.Context) {
 			continue
 		}
 		g.logger.Warn("cannot take snapshot", "error", err)
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, snapshotPause) {
 			return
-		case <-time.After(snapshotPause):
 		}
 	}
 }

@@ -92,9 +92,10 @@ func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 		return errNoTransferTarget // the transport has handed it over, and Raft may be blocked
 	}
 	term := g.raft.CurrentTerm()
-	for _, well := range []bool{true, false} { // prefer a follower that is caught up
+	for _, onlyCaughtUp := range []bool{true, false} { // prefer a follower that is caught up
 		for _, to := range candidates {
-			if to == g.host.cfg.Self || g.host.cfg.Yields(to) || !g.transfers.mayTry(term, to) || (well && !g.follows(to)) {
+			eligible := to != g.host.cfg.Self && !g.host.cfg.Yields(to) && g.transfers.mayTry(term, to)
+			if !eligible || (onlyCaughtUp && !g.follows(to)) {
 				continue
 			}
 			allowPauses := g.pauses.suspend() // the engine must commit its last acknowledgements

@@ -44,12 +44,7 @@ type compactor struct {
 }
 
 // wakeCompactor signals that there may be something to compact.
-func (l *Log) wakeCompactor() {
-	select {
-	case l.compactWake <- struct{}{}:
-	default:
-	}
-}
+func (l *Log) wakeCompactor() { wait.Signal(l.compactWake) }
 
 // run compacts segments until ctx is canceled. Any error is fatal.
 func (r *compactor) run(ctx context.Context) error {
@@ -195,7 +190,9 @@ func (r *compactor) computeLiveness() []candidate {
 		} else {
 			c.entries, c.ordinals = s.liveness.last.entries, s.liveness.last.ordinals
 		}
-		c.pinned = c.pinned || (!s.sealed && !s.left) || (s.lost && c.used) || i == len(segments)-1 || time.Since(s.corruptAt) < corruptHoldTime
+		active := (!s.sealed && !s.left) || i == len(segments)-1
+		corrupt := (s.lost && c.used) || time.Since(s.corruptAt) < corruptHoldTime
+		c.pinned = c.pinned || active || corrupt
 		c.size, c.need = s.size, s.size
 		if s.liveness.known {
 			c.need = min(s.liveness.need, s.size)
@@ -288,7 +285,9 @@ func (r *compactor) choose(all []candidate) (from, to int) {
 		patience = 0
 	}
 	dead := func(c *candidate) bool {
-		if c.pinned || c.rewritten || c.size-c.need < least || float64(c.need) > limit*float64(c.size) || (r.diskFull && c.need > 0) {
+		smallGain := c.size-c.need < least || float64(c.need) > limit*float64(c.size)
+		noSpace := r.diskFull && c.need > 0
+		if c.pinned || c.rewritten || smallGain || noSpace {
 			return false
 		}
 		shrinking := c.need > 0 && time.Since(c.liveness.fell) < patience // only this goroutine writes fell

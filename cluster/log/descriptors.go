@@ -39,7 +39,11 @@ func (l *Log) retryOpen(ctx context.Context, do func() error) error {
 // warnNoDescriptor logs that no file descriptor is available, at most once per descriptorWarns.
 func (l *Log) warnNoDescriptor(err error) {
 	last, now := l.warned.Load(), time.Now().UnixNano()
-	if now-last >= int64(descriptorWarns) && l.warned.CompareAndSwap(last, now) {
-		l.cfg.Logger.Warn("log storage is waiting for a free file descriptor; raise the open file limit (ulimit -n) or reduce the number of connections", "error", err)
+	if now-last < int64(descriptorWarns) {
+		return
+	}
+	if l.warned.CompareAndSwap(last, now) {
+		l.cfg.Logger.Warn("log storage is waiting for a free file descriptor; raise the open file limit (ulimit -n) or reduce the number of connections",
+			"error", err)
 	}
 }

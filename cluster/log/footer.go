@@ -197,8 +197,10 @@ func (r *directoryReader) event(from, to int64) (event, error) {
 	if e.kind == kindEntry {
 		more = count - 1
 	}
-	if r.bad || (count == 0 && e.kind != kindSpan) || e.first == 0 || more >= math.MaxUint64-e.first || (count > 0 && count-1 > more) ||
-		section < uint64(from) || section > uint64(to) || count > (uint64(to)-section)/size {
+	badRange := e.first == 0 || more >= math.MaxUint64-e.first
+	badCount := (count == 0 && e.kind != kindSpan) || (count > 0 && count-1 > more)
+	badSection := section < uint64(from) || section > uint64(to) || count > (uint64(to)-section)/size
+	if r.bad || badRange || badCount || badSection {
 		return event{}, errDirectory
 	}
 	e.last, e.count, e.section = e.first+more, uint32(count), uint32(section)

@@ -194,7 +194,10 @@ func (g *Group) hasLocked(p *location) bool {
 	here := func(x extent) bool {
 		return x.seg == p.seg && (p.index == 0 || (x.first <= p.index && p.index <= x.last))
 	}
-	return (!p.ingested && slices.ContainsFunc(g.extents, here)) || ((p.ingested || p.index == 0) && slices.ContainsFunc(g.ingested, here))
+	if !p.ingested && slices.ContainsFunc(g.extents, here) {
+		return true
+	}
+	return (p.ingested || p.index == 0) && slices.ContainsFunc(g.ingested, here)
 }
 
 func (g *Group) locate(index uint64, released bool) (location, error) {

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/log/stall"
 )
 
@@ -280,10 +281,7 @@ func (l *Log) submit(r *request) error {
 	}
 	l.queue = append(l.queue, r)
 	l.mu.Unlock()
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(l.wake)
 	select {
 	case err := <-r.done:
 		l.recycle(r)

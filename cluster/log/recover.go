@@ -287,7 +287,8 @@ func (l *Log) replay(f found) {
 
 // replay applies an event. A run that does not directly follow the last entry means that entries are lost.
 func (g *Group) replay(seg *segment, k kind, first, last uint64) {
-	if g.possibleLoss != nil && !g.used() && !(k == kindDrop || (first == 1 && (k == kindEntry || k == kindSpan || k == kindTruncate))) {
+	startsLog := first == 1 && (k == kindEntry || k == kindSpan || k == kindTruncate)
+	if g.possibleLoss != nil && !g.used() && k != kindDrop && !startsLog {
 		g.markCorrupt(g.possibleLoss) // the group's first entries may have been in the lost data
 	}
 	if k == kindDrop {

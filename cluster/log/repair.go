@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
 // corruptRecordsMax bounds a group's list of corrupt records. Further ones are listed when they are read again.
@@ -230,10 +232,7 @@ func (r *CorruptRecord) list(cause error) {
 	g.mu.Unlock()
 	g.log.stats.corruptions.Add(1)
 	g.log.cfg.Logger.Error("corrupt log entry detected", "group", g.id, "index", r.at.index, "error", cause)
-	select {
-	case g.corruptionFound <- struct{}{}:
-	default:
-	}
+	wait.Signal(g.corruptionFound)
 }
 
 // isolateScanned lists the corrupt bodies that Open has found in unsealed segments.

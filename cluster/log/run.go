@@ -96,7 +96,9 @@ func (l *Log) run(ctx context.Context) error {
 			// and the scrubber count only while the log is stopping.
 			stopping := ctx.Err() != nil
 			preallocStalled, compactStalled, scrubStalled := preallocating.Stalled(), compacting.Stalled(), scrubbing.Stalled()
-			if writing.Stalled() || (preallocStalled && (l.activity.awaitsSegment.Load() || stopping)) || ((compactStalled || scrubStalled) && stopping) {
+			writerStalled := writing.Stalled() || (preallocStalled && l.activity.awaitsSegment.Load())
+			stopStalled := stopping && (preallocStalled || compactStalled || scrubStalled)
+			if writerStalled || stopStalled {
 				err := fmt.Errorf("log made no progress for %v: %w", l.cfg.StallTimeout, ErrStalled)
 				fail(err)
 				return errors.Join(failed, err)

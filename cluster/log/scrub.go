@@ -130,7 +130,8 @@ func (s *scrubber) examine(f File, seg *segment, g *Group) {
 	v := g.view()
 	needed, err := v.survivors([]*segment{seg}, []File{f})
 	if err != nil && !errors.Is(err, ErrCorrupt) {
-		s.l.cfg.Logger.Warn("cannot determine whether a corrupt segment holds entries that a queue group still needs", "segment", seg.number, "group", g.id, "error", err)
+		s.l.cfg.Logger.Warn("cannot determine whether a corrupt segment holds entries that a queue group still needs",
+			"segment", seg.number, "group", g.id, "error", err)
 	}
 	read := compactor{l: s.l, pace: s.pace}
 	for i := range needed {

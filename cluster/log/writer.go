@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/log/internal/watchdog"
 )
 
@@ -107,10 +108,7 @@ func (l *Log) take(batch []*request) []*request {
 	clear(l.queue[rest:])
 	l.queue = l.queue[:rest]
 	if rest > 0 {
-		select {
-		case l.wake <- struct{}{}:
-		default:
-		}
+		wait.Signal(l.wake)
 	}
 	return batch
 }

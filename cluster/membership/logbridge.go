@@ -34,7 +34,8 @@ func (b *logBridge) Write(line []byte) (int, error) {
 	text := string(bytes.TrimSpace(line))
 	from, hasSender := sender(text)
 	if hasSender && wrongSecret(text) {
-		b.log.warn("secret "+from, "refused gossip that is not encrypted with this cluster's secret; check that all nodes have the same secret", "from", from, "error", text)
+		b.log.warn("secret "+from, "refused gossip that is not encrypted with this cluster's secret; check that all nodes have the same secret",
+			"from", from, "error", text)
 	} else {
 		b.log.logger.Debug(text)
 	}

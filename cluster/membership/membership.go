@@ -26,6 +26,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
 // Membership is this node's view of the cluster's members. It is safe for
@@ -185,10 +187,7 @@ func (m *Membership) UpdateClusterID() {
 	if !changed {
 		return
 	}
-	select {
-	case m.announce <- struct{}{}:
-	default:
-	}
+	wait.Signal(m.announce)
 }
 
 // Members returns all live and previously seen nodes, including this one, sorted by ServerID.

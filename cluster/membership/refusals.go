@@ -40,7 +40,8 @@ func (r *refusal) Error() string {
 	case ownName:
 		text += fmt.Sprintf("%s has the same name as this node, %s", r.node.ID, r.known.ID)
 	case ownIdentity:
-		text += fmt.Sprintf("a newer process of %s exists (epoch %d; this process has epoch %d); check whether this data directory was copied or restored from an old backup",
+		text += fmt.Sprintf("a newer process of %s exists (epoch %d; this process has epoch %d); "+
+			"check whether this data directory was copied or restored from an old backup",
 			r.node.ID, r.node.Epoch, r.known.Epoch)
 	case predecessor:
 		text += fmt.Sprintf("%s has restarted (stale epoch %d, current epoch %d)", r.node.ID, r.node.Epoch, r.known.Epoch)

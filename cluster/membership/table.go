@@ -5,6 +5,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
 // Limits of the table. Only nodes that have the gossip key can enter it.
@@ -178,12 +180,7 @@ func (t *table) evictOldest() {
 	}
 }
 
-func (t *table) notify() {
-	select {
-	case t.changed <- struct{}{}:
-	default:
-	}
-}
+func (t *table) notify() { wait.Signal(t.changed) }
 
 // update changes this node's own record, and removes the members that now belong to a different cluster.
 func (t *table) update(change func(self *Member)) Member {

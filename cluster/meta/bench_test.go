@@ -5,7 +5,6 @@ import (
 	"runtime"
 	"sync/atomic"
 	"testing"
-	"time"
 )
 
 // BenchmarkDeclare declares through a follower and waits until all three nodes see the result. BoltDB and its fsyncs
@@ -15,9 +14,7 @@ func BenchmarkDeclare(b *testing.B) {
 		b.Run(fmt.Sprintf("clients=%d", clients), func(b *testing.B) {
 			c := newSimCluster(b)
 			defer c.stopAll()
-			c.addAll(onDisk(b), "a", "b", "c")
-			c.awaitReady(20 * time.Second)
-			c.awaitVoters(3)
+			c.startThreeVoters(onDisk(b))
 			m := c.follower().running()
 			var next atomic.Uint64
 			b.SetParallelism(max(1, clients/runtime.GOMAXPROCS(0))) // at least one per CPU core

@@ -35,7 +35,8 @@ func (m *Meta) bind(ctx context.Context) error {
 			if m.cfg.Expect == 0 {
 				m.log.Info("waiting for an existing cluster to join; set --expect to form a new cluster", "visible_nodes", len(seen)+1)
 			} else {
-				m.log.Info("waiting for other nodes to form or join a cluster", "visible_nodes", len(seen)+1, "expected_nodes", m.cfg.Expect, "bootstrap_candidate", m.bootstrap.promisedTo())
+				m.log.Info("waiting for other nodes to form or join a cluster", "visible_nodes", len(seen)+1,
+					"expected_nodes", m.cfg.Expect, "bootstrap_candidate", m.bootstrap.promisedTo())
 			}
 			reported = time.Now()
 		}

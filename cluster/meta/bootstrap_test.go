@@ -139,12 +139,8 @@ func TestFormingSurvivesACrash(t *testing.T) {
 		if _, ok := l.try(); !ok {
 			t.Fatal("no attempt")
 		}
-		if err := l.form("0123456789abcdef0123456789abcdef"); err != nil {
-			t.Fatal(err)
-		}
-		if err := a.disk.SetUint64([]byte("CurrentTerm"), 1); err != nil {
-			t.Fatal(err)
-		}
+		must(t, l.form("0123456789abcdef0123456789abcdef"))
+		must(t, a.disk.SetUint64([]byte("CurrentTerm"), 1))
 		a.start()
 		c.awaitReady(10 * time.Second)
 		if got := a.running().ClusterID(); got != "0123456789abcdef0123456789abcdef" {
@@ -189,9 +185,7 @@ func TestPromises(t *testing.T) {
 	}
 	release := func(s *pb.MetaStatusResponse) string {
 		t.Helper()
-		if err := l.release(s); err != nil {
-			t.Fatal(err)
-		}
+		must(t, l.release(s))
 		return l.promisedTo()
 	}
 	check := func(what string, ok bool) {

@@ -26,9 +26,7 @@ func TestPendingCallsCompleteWhenRaftStops(t *testing.T) {
 		conf := raft.DefaultConfig()
 		conf.LocalID, conf.LogOutput = "self", io.Discard
 		self := raft.Configuration{Servers: []raft.Server{{ID: "self", Address: addr}}}
-		if err := raft.BootstrapCluster(conf, store, store, snapshots, transport, self); err != nil {
-			t.Fatal(err)
-		}
+		must(t, raft.BootstrapCluster(conf, store, store, snapshots, transport, self))
 		r, err := raft.NewRaft(conf, slowFSM{}, store, store, snapshots, transport)
 		if err != nil {
 			t.Fatal(err)

@@ -208,6 +208,15 @@ func (c *simCluster) addAll(change func(*Config), names ...string) (nodes []*sim
 	return nodes
 }
 
+// startThreeVoters starts the nodes a, b and c, and waits until all of them vote.
+func (c *simCluster) startThreeVoters(change func(*Config)) []*simNode {
+	c.t.Helper()
+	nodes := c.addAll(change, "a", "b", "c")
+	c.awaitReady(20 * time.Second)
+	c.awaitVoters(3)
+	return nodes
+}
+
 func (n *simNode) id() string { return n.cfg.Self.ID }
 
 func (n *simNode) start() {
@@ -517,4 +526,11 @@ func (n *simNode) has(name string) (ok bool) {
 	}
 	m.View(func(t *topology.Topology) { ok = t.Queue("/", name) != nil })
 	return ok
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

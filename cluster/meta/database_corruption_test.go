@@ -21,9 +21,7 @@ func TestACorruptPageTreeIsReportedWithoutACrash(t *testing.T) {
 	for i := range uint64(24) {
 		entries = append(entries, &raft.Log{Index: i + 1, Term: 1, Data: bytes.Repeat([]byte{byte(i)}, 600)})
 	}
-	if err := errors.Join(stores.Log.StoreLogs(entries), closer.Close()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(stores.Log.StoreLogs(entries), closer.Close()))
 	name := filepath.Join(dir, storeName)
 	intact, err := os.ReadFile(name)
 	if err != nil {
@@ -37,9 +35,7 @@ func TestACorruptPageTreeIsReportedWithoutACrash(t *testing.T) {
 		for _, at := range []int{0, 8, 11, 13, 19, 23, 24, 31} { // in the header and the first element
 			file := bytes.Clone(intact)
 			file[page+at] ^= 0x20
-			if err := os.WriteFile(name, file, 0o600); err != nil {
-				t.Fatal(err)
-			}
+			must(t, os.WriteFile(name, file, 0o600))
 			stores, closer, err := OpenStores(dir)
 			if errors.Is(err, ErrCorrupt) {
 				reported++
@@ -54,9 +50,7 @@ func TestACorruptPageTreeIsReportedWithoutACrash(t *testing.T) {
 					t.Errorf("byte %d of page %d: the store opened without entry %d: %v", at, page/pageSize, want.Index, err)
 				}
 			}
-			if err := closer.Close(); err != nil {
-				t.Fatal(err)
-			}
+			must(t, closer.Close())
 		}
 	}
 	if reported == 0 {

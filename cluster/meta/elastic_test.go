@@ -130,9 +130,7 @@ func TestNodesComeAndGo(t *testing.T) {
 			}
 			n.stop()
 			time.Sleep(time.Second)
-			if err := c.named("b").running().Forget(t.Context(), name, false); err != nil {
-				t.Fatal(err)
-			}
+			must(t, c.named("b").running().Forget(t.Context(), name, false))
 			if err := c.named("b").running().Forget(t.Context(), name, false); !errors.Is(err, ErrNotFound) {
 				t.Errorf("forget again: %v", err)
 			}
@@ -165,9 +163,7 @@ func TestForgottenNodeCannotComeBack(t *testing.T) {
 		c.awaitPlacement(t, 16, "a", "b", "c", "d")
 		nodes[3].stop()
 		time.Sleep(time.Second)
-		if err := nodes[0].running().Forget(t.Context(), "d", false); err != nil {
-			t.Fatal(err)
-		}
+		must(t, nodes[0].running().Forget(t.Context(), "d", false))
 		c.awaitPlacement(t, 16, "a", "b", "c")
 		nodes[3].start()
 		nodes[3].endsForgotten(t)
@@ -186,9 +182,7 @@ func TestNodeForgottenDuringAPartitionStops(t *testing.T) {
 		c.awaitPlacement(t, 16, "a", "b", "c", "d")
 		c.isolate(nodes[3])
 		time.Sleep(10 * time.Second)
-		if err := nodes[0].running().Forget(t.Context(), "d", false); err != nil {
-			t.Fatal(err)
-		}
+		must(t, nodes[0].running().Forget(t.Context(), "d", false))
 		time.Sleep(time.Minute)
 		select {
 		case err := <-nodes[3].ended:
@@ -300,9 +294,7 @@ func TestNothingIsPlacedOnADrainedNode(t *testing.T) {
 		c.addAll(nil, "a", "b", "c", "d")
 		c.awaitPlacement(t, 16, "a", "b", "c", "d")
 		d := c.named("d")
-		if err := d.running().Maintain(t.Context(), true); err != nil {
-			t.Fatal(err)
-		}
+		must(t, d.running().Maintain(t.Context(), true))
 		if n, _ := c.named("a").running().Node(d.id()); !n.Drained {
 			t.Errorf("%+v is not drained", n)
 		}
@@ -343,9 +335,7 @@ func TestReportsFromEarlierLeadersAreIgnored(t *testing.T) {
 		{[]string{"c"}, 1, 9, []string{"b"}},
 		{[]string{"d"}, 3, 1, []string{"d"}},
 	} {
-		if err := s.setReplicas(&pb.MetaSetReplicas{Group: 1, Replicas: report.replicas, Term: report.term, Index: report.index}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.setReplicas(&pb.MetaSetReplicas{Group: 1, Replicas: report.replicas, Term: report.term, Index: report.index}))
 		if g := s.groups[1]; !slices.Equal(g.Replicas, report.want) || g.Initial != nil {
 			t.Errorf("after %+v: %+v", report, g)
 		}
@@ -377,9 +367,7 @@ func TestANodeThatIsNeededIsNotForgotten(t *testing.T) {
 // If a node dies before it has received a new replica, the replica is soon placed elsewhere.
 func TestPendingReplicasOfADeadNodeArePlacedElsewhere(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.addAll(nil, "a", "b", "c")
-		c.awaitReady(20 * time.Second)
-		c.awaitVoters(3)
+		c.startThreeVoters(nil)
 		eventually(t, 20*time.Second, "12 groups", func() bool { return len(c.named("a").running().Groups()) == 12 })
 		d := c.addAll(nil, "d")[0]
 		held := func() (n int) {
@@ -391,9 +379,7 @@ func TestPendingReplicasOfADeadNodeArePlacedElsewhere(t *testing.T) {
 			return n
 		}
 		for _, g := range c.named("a").running().Groups() {
-			if err := c.named("a").running().SetReplicas(t.Context(), g.ID, g.Replicas, 1, 1); err != nil {
-				t.Fatal(err)
-			}
+			must(t, c.named("a").running().SetReplicas(t.Context(), g.ID, g.Replicas, 1, 1))
 		}
 		eventually(t, time.Minute, "a group is to move to d", func() bool { return held() > 0 })
 		d.stop()

@@ -79,9 +79,7 @@ func TestPinnedLeaderStaysUntilRebalance(t *testing.T) {
 			m.declare(t, fmt.Sprint("chosen-", i), chosen)
 			m.declare(t, fmt.Sprint("other-", i), other)
 		}
-		if err := m.Lead(t.Context(), chosen, "b"); err != nil {
-			t.Fatal(err)
-		}
+		must(t, m.Lead(t.Context(), chosen, "b"))
 		eventually(t, 5*time.Minute, "another group goes in its place", func() bool { return leads(other) != b })
 		time.Sleep(5 * time.Minute)
 		if leads(chosen) != b {
@@ -89,16 +87,12 @@ func TestPinnedLeaderStaysUntilRebalance(t *testing.T) {
 		}
 
 		// Pin both groups to b until the next Rebalance.
-		if err := errors.Join(m.Lead(t.Context(), other, "b"), m.Lead(t.Context(), chosen, "b")); err != nil {
-			t.Fatal(err)
-		}
+		must(t, errors.Join(m.Lead(t.Context(), other, "b"), m.Lead(t.Context(), chosen, "b")))
 		time.Sleep(5 * time.Minute)
 		if leads(chosen) != b || leads(other) != b {
 			t.Errorf("%s and %s lead, not %s", leads(chosen), leads(other), b)
 		}
-		if err := m.Rebalance(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, m.Rebalance(t.Context()))
 		eventually(t, 5*time.Minute, "the two are led apart", func() bool { return leads(chosen) != leads(other) })
 	})
 }
@@ -124,9 +118,7 @@ func TestFewGroupsMoveAtOnce(t *testing.T) {
 		c.named("e").stop()
 		time.Sleep(time.Second)
 		m := c.named("a").running()
-		if err := m.Forget(t.Context(), "e", false); err != nil {
-			t.Fatal(err)
-		}
+		must(t, m.Forget(t.Context(), "e", false))
 		time.Sleep(30 * time.Second)
 		moving := func() (count int) {
 			for _, g := range m.Groups() {

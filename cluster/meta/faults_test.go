@@ -187,9 +187,7 @@ func TestASnapshotThatFailsIsTriedEveryTenSeconds(t *testing.T) {
 
 func TestNodeFarBehindIsSentASnapshot(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		nodes := c.addAll(func(cfg *Config) { cfg.SnapshotBytes, cfg.TrailingEntries = 1000, 2 }, "a", "b", "c")
-		c.awaitReady(20 * time.Second)
-		c.awaitVoters(3)
+		nodes := c.startThreeVoters(func(cfg *Config) { cfg.SnapshotBytes, cfg.TrailingEntries = 1000, 2 })
 		behind := c.follower()
 		c.isolate(behind)
 		var l *simNode

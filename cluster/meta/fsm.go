@@ -64,7 +64,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	f.order.Lock()
 	f.mu.Lock()
 	forgotten := lastForgotten(f.state)
-	eff := f.state.applyWithEvents(l.Index, &e, f.events)
+	eff := f.state.apply(l.Index, &e, f.events)
 	f.state.topology.SetAppliedIndex(l.Index)
 	if lastForgotten(f.state) != forgotten {
 		f.shrunk = time.Now()

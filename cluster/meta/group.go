@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/internal/termguard"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/peer"
 	"github.com/warrenmq/warren/cluster/tick"
 )
@@ -109,9 +110,7 @@ func (m *Meta) firstConfiguration(conf *raft.Config) error {
 func (m *Meta) snapshots(ctx context.Context, r *raft.Raft) {
 	pause := tick.Until(snapshotPollInterval)
 	for {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, pause) {
 			return
 		}
 		pause = tick.Until(snapshotPollInterval)

@@ -227,11 +227,14 @@ func (t *leaderState) newGroups(ctx context.Context, v view, nodes []placement.N
 func (t *leaderState) surplus(v view, have map[string]int, to string) (best GroupInfo, ok bool) {
 	for _, g := range v.groups {
 		from := have[g.Preferred]
-		if g.Chosen || g.Size != t.m.cfg.Replicas || from <= t.m.cfg.GroupsPerNode || from < have[to]+2 || !g.settled() || !slices.Contains(g.Target, g.Preferred) {
+		overloaded := from > t.m.cfg.GroupsPerNode && from >= have[to]+2
+		movable := !g.Chosen && g.Size == t.m.cfg.Replicas && slices.Contains(g.Target, g.Preferred)
+		if !overloaded || !movable || !g.settled() {
 			continue
 		}
 		more := from - have[best.Preferred]
-		if !ok || more > 0 || (more == 0 && slices.Contains(g.Target, to) && !slices.Contains(best.Target, to)) {
+		savesCopy := slices.Contains(g.Target, to) && !slices.Contains(best.Target, to)
+		if !ok || more > 0 || (more == 0 && savesCopy) {
 			best, ok = g, true
 		}
 	}
@@ -324,7 +327,8 @@ func (t *leaderState) warnUnderReplicated(group uint64, want, have int) {
 		delete(t.underReplicated, group)
 	case t.underReplicated[group] != want:
 		t.underReplicated[group] = want
-		t.m.log.Warn("queue group has fewer replicas than a policy's target-group-size; add nodes, or lower the value if it exceeds max_replicas", "queue_group", group, "target_group_size", want, "replicas", have, "max_replicas", MaxReplicas)
+		t.m.log.Warn("queue group has fewer replicas than a policy's target-group-size; add nodes, or lower the value if it exceeds max_replicas",
+			"queue_group", group, "target_group_size", want, "replicas", have, "max_replicas", MaxReplicas)
 	}
 }
 

@@ -56,7 +56,8 @@ func (m *Meta) lead(ctx context.Context, r *raft.Raft) {
 				continue
 			}
 			m.log.Info("this node is now the meta group leader", "term", term)
-			t = &leaderState{m: m, raft: r, term: term, since: time.Now(), dead: make(map[string]time.Time), underReplicated: make(map[uint64]int), moves: make(map[uint64]moveProgress)}
+			t = &leaderState{m: m, raft: r, term: term, since: time.Now(), dead: make(map[string]time.Time),
+				underReplicated: make(map[uint64]int), moves: make(map[uint64]moveProgress)}
 		}
 		if err := t.housekeep(ctx); err != nil && ctx.Err() == nil && !isNotLeader(err) && !errors.Is(err, raft.ErrLeadershipLost) {
 			m.log.Warn("cluster housekeeping failed; will retry", "error", err)

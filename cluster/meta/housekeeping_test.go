@@ -62,9 +62,7 @@ func TestGroupsOfASmallClusterGrow(t *testing.T) {
 			}
 		}
 		g, _ := a.running().Group(1)
-		if err := c.follower().running().SetReplicas(t.Context(), 1, g.Target, 2, 10); err != nil {
-			t.Fatal(err)
-		}
+		must(t, c.follower().running().SetReplicas(t.Context(), 1, g.Target, 2, 10))
 		if g, _ = c.follower().running().Group(1); !slices.Equal(g.Replicas, g.Target) {
 			t.Errorf("group 1 is %+v", g)
 		}
@@ -107,9 +105,7 @@ func TestDeadVoterIsReplaced(t *testing.T) {
 func TestWipedNodeTakesOver(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)
-		nodes := c.addAll(nil, "a", "b", "c")
-		c.awaitReady(20 * time.Second)
-		c.awaitVoters(3)
+		nodes := c.startThreeVoters(nil)
 		eventually(t, 20*time.Second, "12 groups", func() bool { return len(nodes[0].running().Groups()) == 12 })
 		old := nodes[2]
 		old.stop()
@@ -134,9 +130,7 @@ func TestWipedNodeTakesOver(t *testing.T) {
 
 func TestTransientQueuesAreDroppedWithTheirNode(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		nodes := c.addAll(nil, "a", "b", "c")
-		c.awaitReady(20 * time.Second)
-		c.awaitVoters(3)
+		nodes := c.startThreeVoters(nil)
 		transient := func(n *simNode, name string) {
 			t.Helper()
 			q := topology.Queue{VHost: "/", Name: name, Home: n.id(), HomeEpoch: n.epoch}
@@ -185,14 +179,10 @@ func TestUsers(t *testing.T) {
 		m := c.leader().running()
 		u, _ := m.User("guest")
 		u.Name = "eve"
-		if err := m.PutUser(t.Context(), u); err != nil {
-			t.Fatal(err)
-		}
+		must(t, m.PutUser(t.Context(), u))
 		p, _ := m.Permission("guest", "/")
 		p.User = "eve"
-		if err := m.SetPermission(t.Context(), p); err != nil {
-			t.Fatal(err)
-		}
+		must(t, m.SetPermission(t.Context(), p))
 		if _, ok := m.Permission("eve", "/"); !ok {
 			t.Error("no permission")
 		}
@@ -215,26 +205,20 @@ func TestUsers(t *testing.T) {
 			t.Errorf("limits %v, %v", m.UserLimits("eve"), err)
 		}
 		topic := auth.TopicPermission{User: "eve", VHost: "/", Exchange: "x", Write: "^a", Read: "^b"}
-		if err := m.SetTopicPermission(t.Context(), topic); err != nil {
-			t.Fatal(err)
-		}
+		must(t, m.SetTopicPermission(t.Context(), topic))
 		if got, ok := m.TopicPermission("eve", "/", "x"); !ok || got != topic {
 			t.Errorf("topic permission %+v, %v", got, ok)
 		}
 		if err := m.ClearTopicPermission(t.Context(), "eve", "/", ""); err != nil || len(m.TopicPermissions()) != 0 {
 			t.Errorf("topic permissions %v, %v", m.TopicPermissions(), err)
 		}
-		if err := m.SetTopicPermission(t.Context(), topic); err != nil {
-			t.Fatal(err)
-		}
+		must(t, m.SetTopicPermission(t.Context(), topic))
 		if users, permissions := m.Users(), m.Permissions(); len(users) != 2 || users[0].Name != "eve" || len(permissions) != 2 {
 			t.Errorf("users %v, permissions %v", users, permissions)
 		}
 		var notified []string
 		m.WatchPermissions(func(user string) { notified = append(notified, user) })
-		if err := m.DeleteUser(t.Context(), "eve"); err != nil {
-			t.Fatal(err)
-		}
+		must(t, m.DeleteUser(t.Context(), "eve"))
 		if len(notified) != 1 || len(m.TopicPermissions()) != 0 || m.UserLimits("eve") != nil {
 			t.Errorf("notified of %v, left %v, %v", notified, m.TopicPermissions(), m.UserLimits("eve"))
 		}
@@ -255,9 +239,7 @@ func TestUsers(t *testing.T) {
 		if _, ok := m.Permission("guest", "v"); ok {
 			t.Error("the permission outlived its vhost")
 		}
-		if err := m.ClearPermission(t.Context(), "guest", "/"); err != nil {
-			t.Fatal(err)
-		}
+		must(t, m.ClearPermission(t.Context(), "guest", "/"))
 		if _, ok := m.Permission("guest", "/"); ok {
 			t.Error("the permission still exists")
 		}

@@ -180,7 +180,8 @@ func (m *Meta) admit(ctx context.Context, req *pb.MetaJoinRequest) (*pb.MetaJoin
 		return &pb.MetaJoinResponse{Forgotten: true}, nil
 	}
 	if errors.Is(out.err, level.ErrUnknown) {
-		m.log.Warn("refused a join request from a node whose version is too old; upgrade that node", "node", req.GetNode().GetId(), "version", req.GetNode().GetVersion(), "reason", out.err)
+		m.log.Warn("refused a join request from a node whose version is too old; upgrade that node",
+			"node", req.GetNode().GetId(), "version", req.GetNode().GetVersion(), "reason", out.err)
 		return &pb.MetaJoinResponse{Level: m.Level()}, nil
 	}
 	if out.err != nil {
@@ -224,9 +225,4 @@ func (m *Meta) addMember(r *raft.Raft, id string) error {
 func (m *Meta) Look() { m.wakeHousekeeping() }
 
 // wakeHousekeeping starts a round of housekeeping now.
-func (m *Meta) wakeHousekeeping() {
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
-}
+func (m *Meta) wakeHousekeeping() { wait.Signal(m.wake) }

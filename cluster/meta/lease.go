@@ -134,10 +134,7 @@ func (l *Lease) leaderFailed(took time.Duration) {
 // resume makes run renew the lease, if it has stopped doing so.
 func (l *Lease) resume() {
 	l.used.Store(true)
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(l.wake)
 }
 
 // signal wakes the waiters. The caller holds mu.

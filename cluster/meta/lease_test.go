@@ -14,9 +14,7 @@ import (
 )
 
 func threeNodes(c *simCluster) {
-	c.addAll(nil, "a", "b", "c")
-	c.awaitReady(20 * time.Second)
-	c.awaitVoters(3)
+	c.startThreeVoters(nil)
 	time.Sleep(5 * time.Second)
 }
 
@@ -38,9 +36,7 @@ func (c *simCluster) cutOff(n *simNode) {
 func useLease(t *testing.T, n *simNode) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	lease := n.running().Lease()
-	if err := lease.Await(ctx, time.Now()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, lease.Await(ctx, time.Now()))
 	var user sync.WaitGroup
 	user.Go(func() {
 		for ctx.Err() == nil {
@@ -112,9 +108,7 @@ func TestAReadWaitsForLeasesThatLackWhatItSaw(t *testing.T) {
 		if !stale.running().Lease().Covers(time.Now()) {
 			t.Fatal("the isolated node lost its lease too early for this test")
 		}
-		if err := leader.running().Lease().AwaitVisible(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, leader.running().Lease().AwaitVisible(t.Context()))
 		if stale.running().Lease().Covers(time.Now()) {
 			t.Error("the isolated node still has a lease")
 		}

@@ -123,9 +123,7 @@ func TestADrainedNodeDoesNotBecomeTheSecondVoter(t *testing.T) {
 		if voters := survivor.running().Status().Voters; len(voters) != 1 {
 			t.Fatalf("voters %v, want only %s", voters, survivor.id())
 		}
-		if err := leaver.running().Maintain(t.Context(), false); err != nil {
-			t.Fatal(err)
-		}
+		must(t, leaver.running().Maintain(t.Context(), false))
 		c.awaitVoters(2)
 	})
 }

@@ -11,9 +11,7 @@ import (
 func drainedToLeave(t *testing.T, n *simNode) *Meta {
 	t.Helper()
 	m := n.running()
-	if err := errors.Join(m.Maintain(t.Context(), true), m.HandOver()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(m.Maintain(t.Context(), true), m.HandOver()))
 	return m
 }
 

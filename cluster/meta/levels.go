@@ -61,7 +61,8 @@ func (t *leaderState) raise(ctx context.Context, v view) error {
 	if to <= v.level || to > t.m.cfg.Self.Level {
 		return nil
 	}
-	t.m.log.Info("raising the cluster level because all nodes support it; after this, nodes cannot be downgraded to a version that supports only a lower level", "from", v.level, "to", to)
+	t.m.log.Info("raising the cluster level because all nodes support it; "+
+		"after this, nodes cannot be downgraded to a version that supports only a lower level", "from", v.level, "to", to)
 	out := t.m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_Raise{Raise: to}})
 	if out.err != nil {
 		return fmt.Errorf("raise the cluster level to %d: %w", to, out.err)

@@ -21,7 +21,7 @@ type replica struct {
 func (r *replica) apply(c *pb.MetaCommand) error {
 	r.index++
 	c.Number = r.index
-	answers := r.state.apply(r.index, &pb.MetaEntry{Batches: []*pb.MetaBatch{{Origin: "o", Epoch: 1, Commands: []*pb.MetaCommand{c}}}}).results
+	answers := r.state.apply(r.index, &pb.MetaEntry{Batches: []*pb.MetaBatch{{Origin: "o", Epoch: 1, Commands: []*pb.MetaCommand{c}}}}, nil).results
 	if len(answers) == 0 {
 		return errors.New("nothing is applied")
 	}

@@ -23,9 +23,7 @@ func (n *simNode) hasExchange(name string) (ok bool) {
 
 func TestVolatileExchangesSurviveARollingRestart(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		nodes := c.addAll(nil, "a", "b", "c")
-		c.awaitReady(20 * time.Second)
-		c.awaitVoters(3)
+		nodes := c.startThreeVoters(nil)
 		c.volatile("x")
 		for range 2 {
 			for _, n := range nodes {
@@ -55,9 +53,7 @@ func TestVolatileExchangesAreDroppedByAFullRestart(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			simulate(t, func(t *testing.T, c *simCluster) {
-				nodes := c.addAll(nil, "a", "b", "c")
-				c.awaitReady(20 * time.Second)
-				c.awaitVoters(3)
+				nodes := c.startThreeVoters(nil)
 				c.volatile("before")
 				c.stopAll()
 				time.Sleep(5 * time.Second)
@@ -88,9 +84,7 @@ func TestVolatileExchangesAreDroppedByAFullRestart(t *testing.T) {
 // non-durable exchanges alive.
 func TestVolatileExchangesSurviveAPartition(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.addAll(nil, "a", "b", "c")
-		c.awaitReady(20 * time.Second)
-		c.awaitVoters(3)
+		c.startThreeVoters(nil)
 		c.volatile("x")
 		alone := c.follower()
 		c.isolate(alone)

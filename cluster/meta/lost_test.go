@@ -11,18 +11,14 @@ import (
 func (n *simNode) lose(t *testing.T) {
 	t.Helper()
 	n.disk.InmemStore, n.disk.snapshots = raft.NewInmemStore(), &simSnapshots{}
-	if err := Lose(Stores{Log: n.disk, Stable: n.disk, Snapshots: n.disk.snapshots}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, Lose(Stores{Log: n.disk, Stable: n.disk, Snapshots: n.disk.snapshots}))
 }
 
 // A node that has lost its votes and acknowledged entries must not help elect a leader that lacks those entries. Once
 // the others have a majority, they demote it, resynchronize it and promote it again.
 func TestNodeThatLostItsVotesDoesNotVoteUntilResynchronized(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.addAll(nil, "a", "b", "c")
-		c.awaitReady(20 * time.Second)
-		c.awaitVoters(3)
+		c.startThreeVoters(nil)
 		leader, late := c.leader(), c.follower()
 		c.isolate(late)
 		if _, err := leader.running().Apply(t.Context(), declare("acknowledged")); err != nil {
@@ -84,9 +80,7 @@ func TestNodeThatLostItsMetadataFormsAndJoinsNoOtherCluster(t *testing.T) {
 // If such a node finds a foreign cluster first, it is refused there and still rejoins its own.
 func TestNodeThatLostItsMetadataWaitsForItsOwnCluster(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		nodes := c.addAll(nil, "a", "b", "c")
-		c.awaitReady(20 * time.Second)
-		c.awaitVoters(3)
+		nodes := c.startThreeVoters(nil)
 		c.stopAll()
 		other := c.addAll(func(cfg *Config) { cfg.Expect = 1 }, "z")[0]
 		eventually(t, 20*time.Second, "another cluster", func() bool { return isReady(other.running()) })

@@ -13,9 +13,7 @@ import (
 
 func TestDeclareIsVisibleEverywhereAtOnce(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.addAll(nil, "a", "b", "c")
-		c.awaitReady(20 * time.Second)
-		c.awaitVoters(3)
+		c.startThreeVoters(nil)
 		for _, n := range c.list() {
 			for i := range 20 {
 				name := fmt.Sprintf("%s-%d", n.cfg.Self.Name, i)
@@ -57,9 +55,7 @@ func TestCommandErrorsReachTheProposer(t *testing.T) {
 
 func TestLeaderLoss(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.addAll(nil, "a", "b", "c")
-		c.awaitReady(20 * time.Second)
-		c.awaitVoters(3)
+		c.startThreeVoters(nil)
 		for round := range 6 {
 			old := c.leader()
 			old.stop()
@@ -83,9 +79,7 @@ func TestLeaderLoss(t *testing.T) {
 
 func TestMinorityFailsInTime(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.addAll(nil, "a", "b", "c")
-		c.awaitReady(20 * time.Second)
-		c.awaitVoters(3)
+		c.startThreeVoters(nil)
 		for _, n := range []*simNode{c.leader(), c.follower()} {
 			c.isolate(n)
 			start := time.Now()
@@ -119,9 +113,7 @@ func TestMinorityFailsInTime(t *testing.T) {
 
 func TestManyDeclaresAtOnceShareEntries(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.addAll(nil, "a", "b", "c")
-		c.awaitReady(20 * time.Second)
-		c.awaitVoters(3)
+		c.startThreeVoters(nil)
 		m := c.follower().running()
 		before := m.Status().Applied
 		var calls sync.WaitGroup
@@ -147,9 +139,7 @@ func TestManyDeclaresAtOnceShareEntries(t *testing.T) {
 // A node that gossip considers alive but that does not respond delays only one command, by a second.
 func TestUnresponsiveNodeIsSkipped(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.addAll(nil, "a", "b", "c")
-		c.awaitReady(20 * time.Second)
-		c.awaitVoters(3)
+		c.startThreeVoters(nil)
 		l := c.leader()
 		var mute *simNode
 		for _, n := range c.list() {
@@ -185,9 +175,7 @@ func TestUnresponsiveNodeIsSkipped(t *testing.T) {
 
 func TestHangingDiskStopsRun(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.addAll(nil, "a", "b", "c")
-		c.awaitReady(20 * time.Second)
-		c.awaitVoters(3)
+		c.startThreeVoters(nil)
 		l := c.leader()
 		hang := make(chan struct{})
 		l.disk.mu.Lock()

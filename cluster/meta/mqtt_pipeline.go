@@ -110,10 +110,7 @@ func (p *mqttPipeline) enqueue(r mqttRequest) error {
 		return fmt.Errorf("%w: %d changes with %d bytes are already pending", mqttstate.ErrUnavailable, len(p.queue), p.bytes)
 	}
 	p.queue, p.bytes = append(p.queue, r), p.bytes+len(r.encoded)
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(p.wake)
 	return nil
 }
 

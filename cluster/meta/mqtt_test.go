@@ -21,9 +21,7 @@ var device = mqttstate.Key{VHost: "/", ClientID: "device"}
 
 // mqttCluster starts three nodes that have the virtual host "/".
 func mqttCluster(c *simCluster, change func(*Config)) []*simNode {
-	nodes := c.addAll(change, "a", "b", "c")
-	c.awaitReady(20 * time.Second)
-	c.awaitVoters(3)
+	nodes := c.startThreeVoters(change)
 	if _, err := nodes[0].running().Apply(c.t.Context(), topology.DeclareVHost{VHost: topology.VHost{Name: "/"}}); err != nil {
 		c.t.Fatal(err)
 	}
@@ -268,7 +266,7 @@ func TestMQTTStateMachineRules(t *testing.T) {
 	apply := func(number uint64, c mqttstate.Command) error {
 		batch := mqttstate.AppendCommand(mqttstate.AppendHeader(nil, mqttstate.Header{Now: time.UnixMilli(1), Limits: mqttstate.Limits{}.WithDefaults()}), c)
 		commands := []*pb.MetaCommand{{Number: number, Body: &pb.MetaCommand_Mqtt{Mqtt: batch}}}
-		return s.apply(s.applied+1, &pb.MetaEntry{Batches: []*pb.MetaBatch{{Origin: "a", Epoch: 1, Commands: commands}}}).results[0].err
+		return s.apply(s.applied+1, &pb.MetaEntry{Batches: []*pb.MetaBatch{{Origin: "a", Epoch: 1, Commands: commands}}}, nil).results[0].err
 	}
 	exclusive := topology.Queue{VHost: "/", Name: mqttstate.QueueName(device.ClientID), Exclusive: true, Owner: "newer"}
 	for _, c := range []topology.Command{topology.DeclareVHost{VHost: topology.VHost{Name: "/"}}, topology.DeclareQueue{Queue: exclusive}} {
@@ -290,9 +288,7 @@ func TestMQTTStateMachineRules(t *testing.T) {
 	if err := apply(2, openWithWill(60, 0)); !errors.Is(err, errOvertaken) || s.mqtt.Has(device) {
 		t.Errorf("a batch that arrives after a later one: %v", err)
 	}
-	if err := apply(4, openWithWill(60, 0)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, apply(4, openWithWill(60, 0)))
 	if _, err := s.standAlone(&pb.MetaStand{ClusterId: "recovered"}); err != nil {
 		t.Fatal(err)
 	}

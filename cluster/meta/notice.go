@@ -46,10 +46,7 @@ func (n *notifier) committed(index, term uint64) {
 	n.mu.Lock()
 	n.index, n.term = index, term
 	n.mu.Unlock()
-	select {
-	case n.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(n.wake)
 }
 
 func (n *notifier) last() (index, term uint64) {
@@ -85,10 +82,7 @@ func (n *notifier) run(ctx context.Context, r *raft.Raft, trans raft.Transport) 
 				followers[s.ID] = wake
 				senders.Go(func() { n.send(ctx, wake, trans, s) })
 			}
-			select {
-			case wake <- struct{}{}:
-			default:
-			}
+			wait.Signal(wake)
 		}
 	}
 }

@@ -31,7 +31,8 @@ func (t *leaderState) warnOfOptIns(v view) {
 		}
 	})
 	for _, attributes := range found[:min(len(found), maxOptInWarnings)] {
-		t.m.log.Warn("x-message-deduplication has no effect because it was declared below cluster level 3; to drop duplicates, set a policy with message-deduplication: true",
+		t.m.log.Warn("x-message-deduplication has no effect because it was declared below cluster level 3; "+
+			"to drop duplicates, set a policy with message-deduplication: true",
 			append(attributes, "total", len(found))...)
 	}
 }

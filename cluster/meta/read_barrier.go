@@ -40,10 +40,7 @@ func (b *barriers) join() *barrier {
 	defer b.mu.Unlock()
 	if b.next == nil {
 		b.next = &barrier{done: make(chan struct{})}
-		select {
-		case b.wake <- struct{}{}:
-		default:
-		}
+		wait.Signal(b.wake)
 	}
 	return b.next
 }

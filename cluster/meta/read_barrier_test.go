@@ -14,18 +14,14 @@ import (
 // After Current, a lagging node sees every change that another node has seen.
 func TestCurrentShowsWhatOthersHaveSeen(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.addAll(nil, "a", "b", "c")
-		c.awaitReady(20 * time.Second)
-		c.awaitVoters(3)
+		c.startThreeVoters(nil)
 		for round := range 50 {
 			from, to := c.list()[round%3], c.list()[(round+1)%3]
 			name := fmt.Sprint("q", round)
 			if _, _, err := from.running().Propose(t.Context(), declare(name)); err != nil {
 				t.Fatal(err)
 			}
-			if err := to.running().Current(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			must(t, to.running().Current(t.Context()))
 			if !to.has(name) {
 				t.Fatalf("round %d: %s lacks a queue that %s had", round, to.id(), from.id())
 			}
@@ -36,9 +32,7 @@ func TestCurrentShowsWhatOthersHaveSeen(t *testing.T) {
 // Current works when the last entry is a new leader's no-op, and all commands may be in a snapshot.
 func TestCurrentAfterANewLeader(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.addAll(nil, "a", "b", "c")
-		c.awaitReady(20 * time.Second)
-		c.awaitVoters(3)
+		c.startThreeVoters(nil)
 		for range 3 {
 			old := c.leader()
 			old.stop()
@@ -60,9 +54,7 @@ func TestCurrentAfterANewLeader(t *testing.T) {
 
 func TestCurrentFailsInAMinority(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.addAll(nil, "a", "b", "c")
-		c.awaitReady(20 * time.Second)
-		c.awaitVoters(3)
+		c.startThreeVoters(nil)
 		for _, n := range []*simNode{c.leader(), c.follower()} {
 			c.isolate(n)
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
@@ -80,9 +72,7 @@ func TestCurrentFailsInAMinority(t *testing.T) {
 // Concurrent calls share a few requests to the leader and append no entries.
 func TestCurrentIsSharedAndWritesNothing(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.addAll(nil, "a", "b", "c")
-		c.awaitReady(20 * time.Second)
-		c.awaitVoters(3)
+		c.startThreeVoters(nil)
 		m := c.follower().running()
 		before, start := m.Status().Applied, time.Now()
 		var calls sync.WaitGroup
@@ -114,9 +104,7 @@ func (l slowReads) GetLog(index uint64, e *raft.Log) error {
 // Calls of Current return even if the leader stops while it serves them.
 func TestCurrentReturnsWhenTheLeaderStops(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.addAll(nil, "a", "b", "c")
-		c.awaitReady(20 * time.Second)
-		c.awaitVoters(3)
+		c.startThreeVoters(nil)
 		l := c.leader()
 		m := l.running()
 		m.cfg.Stores.Log = slowReads{m.cfg.Stores.Log}

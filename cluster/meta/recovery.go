@@ -226,7 +226,8 @@ func (t *leaderState) recoverLostGroups(ctx context.Context, v view) error {
 			err = t.m.forceRecovery(ctx, r)
 		}
 		if err == nil {
-			t.m.log.Error("queue group re-created empty and its messages are lost: every node that had a replica was removed from the cluster", "queue_group", g.ID, "lost_replicas", g.Replicas)
+			t.m.log.Error("queue group re-created empty and its messages are lost: every node that had a replica was removed from the cluster",
+				"queue_group", g.ID, "lost_replicas", g.Replicas)
 			t.m.log.Info("audit", "who", "cluster", "what", "group.renewed", "id", g.ID, "lost", g.Replicas)
 		}
 		errs = errors.Join(errs, err)

@@ -31,9 +31,7 @@ func TestGroupIsRecreatedWhenNoReplicaCanReturn(t *testing.T) {
 		}
 		c.addAll(ask, "a", "b", "c")
 		c.awaitPlacement(t, 12, "a", "b", "c")
-		if err := c.named("c").running().EnsureGroup(t.Context(), 1); err != nil {
-			t.Fatal(err)
-		}
+		must(t, c.named("c").running().EnsureGroup(t.Context(), 1))
 		single := func() GroupInfo {
 			groups := c.named("a").running().Groups()
 			return groups[slices.IndexFunc(groups, func(g GroupInfo) bool { return g.Size == 1 })]
@@ -87,13 +85,9 @@ func TestGroupRecoveryIsIdempotent(t *testing.T) {
 	}
 	s.groups[1] = GroupInfo{ID: 1, Replicas: []string{"a", "x", "y"}, Target: []string{"x", "a", "b"}, Preferred: "x", Size: 3, Term: 70, Index: 9}
 	for _, source := range []string{"a", "b"} {
-		if err := s.forceRecovery(&pb.MetaRenew{Group: 1, Life: 1, Heir: source}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.forceRecovery(&pb.MetaRenew{Group: 1, Life: 1, Heir: source}))
 	}
-	if err := s.setReplicas(&pb.MetaSetReplicas{Group: 1, Replicas: []string{"a", "x", "y"}, Term: 99, Index: 99}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.setReplicas(&pb.MetaSetReplicas{Group: 1, Replicas: []string{"a", "x", "y"}, Term: 99, Index: 99}))
 	g := s.groups[1]
 	if g.Life != 1 || g.Heir != "a" || g.Preferred != "a" || !slices.Equal(g.Replicas, []string{"a"}) || !slices.Equal(g.Target, []string{"a", "b"}) {
 		t.Errorf("the group is %+v", g)

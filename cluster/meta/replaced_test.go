@@ -13,9 +13,7 @@ import (
 // If a deposed leader kept its uncommitted entries after installing a snapshot, it would replicate them when reelected.
 func TestSnapshotDiscardsUncommittedEntries(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		nodes := c.addAll(func(cfg *Config) { cfg.SnapshotBytes, cfg.TrailingEntries = 2000, 5 }, "a", "b", "c")
-		c.awaitReady(20 * time.Second)
-		c.awaitVoters(3)
+		nodes := c.startThreeVoters(func(cfg *Config) { cfg.SnapshotBytes, cfg.TrailingEntries = 2000, 5 })
 		old := c.leader()
 		rest := slices.DeleteFunc(slices.Clone(nodes), func(n *simNode) bool { return n == old })
 		before, _ := old.disk.LastIndex()
@@ -68,9 +66,7 @@ func TestTheLogIsDroppedForTheSnapshotThatWasRestored(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			st := Stores{Log: tenEntries(t), Snapshots: listed{list: []*raft.SnapshotMeta{{Index: 20, Term: 2}, {Index: 5, Term: 1}}}}
-			if err := dropReplaced(st, c.applied); err != nil {
-				t.Fatal(err)
-			}
+			must(t, dropReplaced(st, c.applied))
 			if first, err := st.Log.FirstIndex(); err != nil || first != c.first {
 				t.Errorf("the log begins with entry %d, %v; want %d", first, err, c.first)
 			}

@@ -71,9 +71,7 @@ func TestReplicasThatCannotBePlaced(t *testing.T) {
 		if err := m.RemoveReplica(t.Context(), group, "b"); !errors.Is(err, ErrNoOther) {
 			t.Errorf("remove one of three on three nodes: %v", err)
 		}
-		if err := m.EnsureGroup(t.Context(), 1); err != nil {
-			t.Fatal(err)
-		}
+		must(t, m.EnsureGroup(t.Context(), 1))
 		groups := m.Groups()
 		single := groups[slices.IndexFunc(groups, func(g GroupInfo) bool { return g.Size == 1 })]
 		leads, _ := m.Node(single.Preferred)

@@ -7,9 +7,7 @@ import (
 
 func TestReturningProcessIsNoLongerPresumedDead(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		c.addAll(nil, "a", "b", "c")
-		c.awaitReady(20 * time.Second)
-		c.awaitVoters(3)
+		c.startThreeVoters(nil)
 		away := c.follower()
 		c.isolate(away)
 		time.Sleep(20 * time.Second)

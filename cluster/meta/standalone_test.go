@@ -13,9 +13,7 @@ import (
 // The only surviving node has restarted. Without a leader, it has applied none of its log.
 func TestRestartedNodeCanBeForceRecoveredAlone(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
-		nodes := c.addAll(nil, "a", "b", "c")
-		c.awaitReady(20 * time.Second)
-		c.awaitVoters(3)
+		nodes := c.startThreeVoters(nil)
 		if _, _, err := nodes[0].running().Propose(t.Context(), declare("q")); err != nil {
 			t.Fatal(err)
 		}
@@ -28,9 +26,7 @@ func TestRestartedNodeCanBeForceRecoveredAlone(t *testing.T) {
 			t.Errorf("forced recovery of a node that never joined: %v", err)
 		}
 		foreign.stop()
-		if err := left.running().StandAlone(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, left.running().StandAlone(t.Context()))
 		left.stop()
 		left.start()
 		eventually(t, time.Minute, "it serves alone", func() bool { return isReady(left.running()) })
@@ -72,9 +68,7 @@ func TestNewNodesWaitForAPendingForcedRecovery(t *testing.T) {
 		joiner := m.cfg.Self
 		joiner.ID, joiner.Name = "b@1", "b"
 		request := &pb.MetaJoinRequest{Node: nodeToProto(joiner)}
-		if err := m.bootstrap.beginStandalone(newClusterID()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, m.bootstrap.beginStandalone(newClusterID()))
 		m.admit(t.Context(), request) // refused, unless the recovery is already complete
 		eventually(t, time.Minute, "the recovery is complete", func() bool { return !m.bootstrap.standalonePending() })
 		if resp, err := m.admit(t.Context(), request); err != nil || resp.GetForgotten() {

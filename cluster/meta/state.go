@@ -94,10 +94,8 @@ type effects struct {
 	reassigned bool // the assignments of shovels and federation links changed
 }
 
-func (s *state) apply(index uint64, e *pb.MetaEntry) effects { return s.applyWithEvents(index, e, nil) }
-
-// applyWithEvents is apply. The source, which may be nil, has no influence on the state.
-func (s *state) applyWithEvents(index uint64, e *pb.MetaEntry, source *eventSource) effects {
+// apply applies an entry. The source, which may be nil, has no influence on the state.
+func (s *state) apply(index uint64, e *pb.MetaEntry, source *eventSource) effects {
 	var eff effects
 	s.applied = index
 	for _, b := range e.GetBatches() {

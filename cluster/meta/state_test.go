@@ -126,10 +126,8 @@ func TestReplicasStayEqual(t *testing.T) {
 				t.Fatal(err)
 			}
 			var ea, eb pb.MetaEntry
-			if err := errors.Join(decode(encoded, &ea), decode(encoded, &eb)); err != nil {
-				t.Fatal(err)
-			}
-			fa, fb := a.apply(i+1, &ea), b.apply(i+1, &eb)
+			must(t, errors.Join(decode(encoded, &ea), decode(encoded, &eb)))
+			fa, fb := a.apply(i+1, &ea, nil), b.apply(i+1, &eb, nil)
 			if !reflect.DeepEqual(texts(fa), texts(fb)) {
 				t.Fatalf("seed %d, entry %d: effects differ:\n%+v\n%+v", seed, i, fa, fb)
 			}
@@ -180,7 +178,7 @@ func TestSessionsRejectStaleAndDuplicateCommands(t *testing.T) {
 	}
 	s := newState()
 	for i, tt := range tests {
-		eff := s.apply(uint64(i+1), &pb.MetaEntry{Batches: []*pb.MetaBatch{tt.batch}})
+		eff := s.apply(uint64(i+1), &pb.MetaEntry{Batches: []*pb.MetaBatch{tt.batch}}, nil)
 		if len(eff.results) != tt.answers {
 			t.Errorf("%s: %d commands applied, want %d", tt.name, len(eff.results), tt.answers)
 		}
@@ -192,7 +190,7 @@ func FuzzRestoreState(f *testing.F) {
 	s := newState()
 	s.known = someLevel
 	for i := range uint64(100) {
-		s.apply(i+1, randomEntry(rng))
+		s.apply(i+1, randomEntry(rng), nil)
 	}
 	golden, err := s.snapshot()
 	if err != nil {
@@ -235,7 +233,7 @@ func FuzzForwardedBatch(f *testing.F) {
 			return
 		}
 		s := newState()
-		s.apply(1, &pb.MetaEntry{Batches: []*pb.MetaBatch{&b}})
+		s.apply(1, &pb.MetaEntry{Batches: []*pb.MetaBatch{&b}}, nil)
 		if _, err := s.snapshot(); err != nil {
 			t.Fatal(err)
 		}

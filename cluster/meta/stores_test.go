@@ -19,9 +19,7 @@ func TestStoresKeepWhatIsWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	e := &raft.Log{Index: 1, Term: 2, Type: raft.LogCommand, Data: []byte("payload"), Extensions: []byte("ext")}
-	if err := errors.Join(st.Log.StoreLog(e), st.Stable.Set([]byte("k"), []byte("v")), st.Stable.SetUint64([]byte("n"), 7)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(st.Log.StoreLog(e), st.Stable.Set([]byte("k"), []byte("v")), st.Stable.SetUint64([]byte("n"), 7)))
 	if string(e.Data) != "payload" {
 		t.Fatalf("the caller's entry was changed to %q", e.Data)
 	}
@@ -71,9 +69,7 @@ func TestACorruptDatabaseIsNotOpened(t *testing.T) {
 	for _, at := range []int{40, 4096 + 40} { // in each of its two meta pages
 		file := bytes.Clone(whole)
 		file[at] ^= 4
-		if err := os.WriteFile(name, file, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(name, file, 0o600))
 		if _, _, err := OpenStores(dir); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("a bit flipped at %d: %v", at, err)
 		}
@@ -103,9 +99,7 @@ func TestStoresFindFlippedBits(t *testing.T) {
 	for _, mark := range []string{"entry's payload", "value's bytes"} {
 		flipped := []byte(mark)
 		flipped[0] ^= 4
-		if err := os.WriteFile(name, bytes.ReplaceAll(whole, []byte(mark), flipped), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(name, bytes.ReplaceAll(whole, []byte(mark), flipped), 0o600))
 		if _, _, err := OpenStores(dir); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("a bit of %q flipped: %v", mark, err)
 		}
@@ -113,9 +107,7 @@ func TestStoresFindFlippedBits(t *testing.T) {
 			t.Errorf("a bit of %q flipped, and nothing is found offline: %v", mark, err)
 		}
 	}
-	if err := os.WriteFile(name, whole, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(name, whole, 0o600))
 	if _, closer, err = OpenStores(dir); err != nil {
 		t.Fatal(err)
 	}
@@ -158,15 +150,11 @@ func TestCorruptSnapshotIsALossOnlyIfTheLogCannotReplaceIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range uint64(9) {
-		if err := st.Log.StoreLog(&raft.Log{Index: i + 1, Term: 1}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, st.Log.StoreLog(&raft.Log{Index: i + 1, Term: 1}))
 	}
 	take(t, st, 4)
 	take(t, st, 8)
-	if err := st.Log.DeleteRange(1, 4); err != nil {
-		t.Fatal(err)
-	}
+	must(t, st.Log.DeleteRange(1, 4))
 	newest, err := filepath.Glob(filepath.Join(dir, "snapshots", "1-8-*", "state.bin"))
 	if err == nil {
 		err = os.WriteFile(newest[0], []byte("stale"), 0o600)
@@ -178,9 +166,7 @@ func TestCorruptSnapshotIsALossOnlyIfTheLogCannotReplaceIt(t *testing.T) {
 	if st, closer, err = OpenStores(dir); err != nil {
 		t.Fatalf("the log has all entries after the older snapshot: %v", err)
 	}
-	if err := st.Log.DeleteRange(5, 6); err != nil {
-		t.Fatal(err)
-	}
+	must(t, st.Log.DeleteRange(5, 6))
 	closer.Close()
 	if _, _, err := OpenStores(dir); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("the log lacks entries after the older snapshot: %v", err)
@@ -196,9 +182,7 @@ func TestLogWithAGapBelowASnapshotIsIntact(t *testing.T) {
 	}
 	take(t, st, 8)
 	for _, i := range []uint64{1, 2, 9, 10} {
-		if err := st.Log.StoreLog(&raft.Log{Index: i, Term: 1}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, st.Log.StoreLog(&raft.Log{Index: i, Term: 1}))
 	}
 	closer.Close()
 	if entries, _, err := Verify(dir, false); entries != 4 || err != nil {

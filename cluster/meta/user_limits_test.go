@@ -14,9 +14,7 @@ func TestUserQuotasNeedLevel3(t *testing.T) {
 		nodes := c.addAll(knows(level.Second), "a", "b", "c")
 		c.awaitLevel(t, level.Second)
 		m := nodes[0].running()
-		if err := errors.Join(m.PutUser(t.Context(), auth.User{Name: "eve"}), m.SetUserLimits(t.Context(), "eve", map[string]int64{MaxChannels: 5})); err != nil {
-			t.Fatal(err)
-		}
+		must(t, errors.Join(m.PutUser(t.Context(), auth.User{Name: "eve"}), m.SetUserLimits(t.Context(), "eve", map[string]int64{MaxChannels: 5})))
 		for _, name := range topology.Quotas() {
 			if err := m.SetUserLimits(t.Context(), "eve", map[string]int64{name: 1}); !errors.Is(err, topology.ErrPreconditionFailed) || m.UserLimits("eve")[MaxChannels] != 5 {
 				t.Errorf("%s at level 2: limits %v, error %v", name, m.UserLimits("eve"), err)

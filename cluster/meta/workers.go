@@ -218,7 +218,8 @@ func (m *Meta) warnOfPausedLinks(vhost string) {
 	m.View(func(t *topology.Topology) { parameters = t.Parameters() })
 	for _, p := range parameters {
 		if p.VHost == vhost && topology.IsLink(p.Component) {
-			m.log.Warn("shovel or federation upstream starts paused because it was stored while it had no effect; resume it with warrenctl resume_shovel or resume_federation_upstream",
+			m.log.Warn("shovel or federation upstream starts paused because it was stored while it had no effect; "+
+				"resume it with warrenctl resume_shovel or resume_federation_upstream",
 				"vhost", vhost, "component", p.Component, "name", p.Name)
 		}
 	}

@@ -31,15 +31,11 @@ func TestWorkersNeedLevel3AndAreInTheSnapshot(t *testing.T) {
 	key := workerstate.Key{Kind: workerstate.Shovel, VHost: "/", Name: "s"}
 	assign := workerstate.Command{Action: workerstate.Assign, Key: key}
 	r := &replica{state: newState()}
-	if err := errors.Join(r.register("a", 1, level.Third), r.raise(level.Second)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(r.register("a", 1, level.Third), r.raise(level.Second)))
 	if err := r.apply(workerCommand(assign)); !errors.Is(err, topology.ErrPreconditionFailed) || r.workers.Snapshot() != nil {
 		t.Fatalf("at level 2: %v", err)
 	}
-	if err := errors.Join(r.raise(level.Third), r.apply(workerCommand(assign))); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(r.raise(level.Third), r.apply(workerCommand(assign))))
 	snapshot, err := r.snapshot()
 	if err != nil {
 		t.Fatal(err)

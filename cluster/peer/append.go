@@ -153,7 +153,8 @@ var errNotStored = errors.New("the entries could not be stored")
 // A follower that failed to store r rejects it in the same way as one whose log differs. Raft would search
 // further and further back for the difference, and finally send a snapshot that the follower does not need. So
 // that case is returned as an error.
-func (t *Transport) recordResponse(id raft.ServerID, r *raft.AppendEntriesRequest, sent time.Time, a *pb.RaftAppendAnswer, resp *raft.AppendEntriesResponse) error {
+func (t *Transport) recordResponse(id raft.ServerID, r *raft.AppendEntriesRequest,
+	sent time.Time, a *pb.RaftAppendAnswer, resp *raft.AppendEntriesResponse) error {
 	if a.Error != "" {
 		return fmt.Errorf("node %s returned an error: %s", id, a.Error)
 	}

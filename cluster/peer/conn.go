@@ -151,7 +151,8 @@ func (c *conn) unary(ctx context.Context, method string, req, reply any, cc *grp
 
 // stream intercepts new streams. It does not log refusals: the caller sees them, and the link, which is refused too,
 // logs them.
-func (c *conn) stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+func (c *conn) stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string,
+	open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	return open(c.outgoing(ctx), desc, cc, method, opts...)
 }
 

@@ -165,5 +165,6 @@ func (ts *Transports) Replica(ctx context.Context, serverID string, group uint64
 	if err != nil {
 		return Replica{}, fmt.Errorf("get the replica status from node %s for group %d: %w", serverID, group, err)
 	}
-	return Replica{State: a.State, Term: a.Term, Last: a.LastLogIndex, LastTerm: a.LastLogTerm, Committed: a.Committed, Applied: a.Applied, Snapshot: a.Snapshot, Received: a.Received}, nil
+	return Replica{State: a.State, Term: a.Term, Last: a.LastLogIndex, LastTerm: a.LastLogTerm,
+		Committed: a.Committed, Applied: a.Applied, Snapshot: a.Snapshot, Received: a.Received}, nil
 }

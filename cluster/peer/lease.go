@@ -135,7 +135,11 @@ func (t *Transport) voters(r *raft.Raft) []string {
 // acknowledged records a successful response from a follower.
 func (t *Transport) acknowledged(term uint64, peer raft.ServerID, sent time.Time, lastLog uint64) {
 	t.progress.note(string(peer), lastLog, sent)
-	if r := t.raft.Load(); r != nil && t.lease.acknowledge(term, string(peer), sent, t.all.cfg.Lease) {
+	r := t.raft.Load()
+	if r == nil {
+		return
+	}
+	if t.lease.acknowledge(term, string(peer), sent, t.all.cfg.Lease) {
 		t.lease.extend(term, t.voters(r), t.all.cfg.Identity.ServerID, t.all.cfg.Lease)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/warrenmq/warren/cluster/internal/clustertime"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/tick"
 	pb "github.com/warrenmq/warren/proto"
 )
@@ -93,10 +94,7 @@ func (l *link) checkHealth() {
 	if l.failing.IsZero() {
 		l.failing = time.Now()
 	}
-	select {
-	case l.trouble <- struct{}{}:
-	default:
-	}
+	wait.Signal(l.trouble)
 }
 
 // healthy reports whether the link is up and the peer answers in time.
@@ -175,10 +173,7 @@ func (l *link) add(b *beat) error {
 	first := len(l.waiting) == 1
 	l.mu.Unlock()
 	if first {
-		select {
-		case l.wake <- struct{}{}:
-		default:
-		}
+		wait.Signal(l.wake)
 	}
 	return nil
 }
@@ -196,10 +191,7 @@ func (l *link) setAlarms(alarms uint32) {
 	l.urgent = l.urgent || alarms != l.alarms
 	l.alarms = alarms
 	l.mu.Unlock()
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(l.wake)
 }
 
 type linkStream = grpc.BidiStreamingClient[pb.RaftBeats, pb.RaftBeatAnswers]

@@ -53,7 +53,8 @@ var (
 
 // InstallSnapshot streams a snapshot and its bodies to a follower. It has no timeout, because the connection breaks if
 // the follower goes silent. Like AppendEntries, it waits while the follower is down.
-func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, r *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress,
+	r *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	if err := t.reachable(id, r.Term); err != nil {
 		return fmt.Errorf("send snapshot to %s: %w", id, err)
 	}

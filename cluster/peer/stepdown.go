@@ -71,7 +71,10 @@ func (t *Transport) Leader() string {
 func (t *Transport) noteLeader(id string, term uint64) {
 	for {
 		latest := t.stepDown.latest.Load()
-		if (latest != nil && latest.term >= term) || t.stepDown.latest.CompareAndSwap(latest, &termLeader{term, id}) {
+		if latest != nil && latest.term >= term {
+			return
+		}
+		if t.stepDown.latest.CompareAndSwap(latest, &termLeader{term, id}) {
 			return
 		}
 	}

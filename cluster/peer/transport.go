@@ -130,12 +130,11 @@ func (t *Transport) client(peer raft.ServerID) (pb.RaftClient, *conn, error) {
 
 // RequestVote asks a peer for its vote.
 func (t *Transport) RequestVote(id raft.ServerID, _ raft.ServerAddress, r *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	if !r.LeadershipTransfer && t.voteDelay.wait(t.ctx) != nil { // the request implies this node's own vote
-		return ErrTransportClosed
-	}
 	if r.LeadershipTransfer {
 		t.lease.noteForced(r.Term)
 		t.delayVotes()
+	} else if t.voteDelay.wait(t.ctx) != nil { // the request implies this node's own vote
+		return ErrTransportClosed
 	}
 	a, err := t.vote(id, &pb.RaftVoteRequest{
 		Group: t.group, Term: r.Term, LastLogIndex: r.LastLogIndex, LastLogTerm: r.LastLogTerm,

@@ -258,7 +258,11 @@ func (r *Roster) Count(_ context.Context, q *pb.RosterCountRequest) (*pb.RosterC
 // Close closes a connection at another node's request.
 func (r *Roster) Close(ctx context.Context, q *pb.RosterCloseRequest) (*pb.RosterCloseReply, error) {
 	if t := q.GetTakeover(); t != nil {
-		return &pb.RosterCloseReply{Outranked: r.cfg.Yield != nil && !r.cfg.Yield(ctx, t.GetVhost(), t.GetClientId(), t.GetRank())}, nil
+		if r.cfg.Yield == nil {
+			return &pb.RosterCloseReply{}, nil
+		}
+		yielded := r.cfg.Yield(ctx, t.GetVhost(), t.GetClientId(), t.GetRank())
+		return &pb.RosterCloseReply{Outranked: !yielded}, nil
 	}
 	return &pb.RosterCloseReply{Found: r.cfg.Local.Close(q.GetName(), q.GetReason())}, nil
 }

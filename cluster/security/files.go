@@ -68,7 +68,10 @@ func (k *Keys) WithFiles(files Files) (*Keys, error) {
 func (o *ownFiles) latest() *credentials {
 	pair := o.current.Load()
 	now, next := time.Now(), o.nextCheck.Load()
-	if now.UnixNano() < next || !o.nextCheck.CompareAndSwap(next, now.Add(reloadInterval).UnixNano()) {
+	if now.UnixNano() < next {
+		return pair
+	}
+	if !o.nextCheck.CompareAndSwap(next, now.Add(reloadInterval).UnixNano()) {
 		return pair
 	}
 	stamp, err := o.files.stamp()
