@@ -77,9 +77,7 @@ func TestTheTimeOfRedeliverySurvivesALeaderChange(t *testing.T) {
 		h.take()
 		due := time.Now().Add(time.Minute)
 		sub.Modify(leader.Requeue, 1, leader.Modification{NotBefore: due.UnixMilli()})
-		if err := sub.Settled(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, sub.Settled(t.Context()))
 		r.change()
 		time.Sleep(time.Until(due) - time.Millisecond)
 		wantBodies(t, "before its time", h.take())
@@ -98,9 +96,7 @@ func TestAwaitCapacity(t *testing.T) {
 			if r.edge.HasCapacity(to, &m) != want {
 				t.Fatalf("HasCapacity is not %v", want)
 			}
-			if err := r.edge.Publish(t.Context(), to, &m, confirm.Receipt{Admitted: true}); err != nil {
-				t.Fatal(err)
-			}
+			must(t, r.edge.Publish(t.Context(), to, &m, confirm.Receipt{Admitted: true}))
 		}
 		if err := r.edge.AwaitCapacity(t.Context(), to, 1000, true); !errors.Is(err, ErrUnanswered) {
 			t.Errorf("without a leader: %v", err)

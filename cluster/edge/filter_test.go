@@ -34,9 +34,7 @@ func TestFilteredReaderResumesAfterSkippedMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const skipped = 5000
 		r := newConsumerRig(t)
-		if err := r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q", Stream: true}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q", Stream: true}))
 		r.publish(slices.Repeat([]string{"skipped"}, skipped)...)
 		synctest.Wait()
 		c := leader.Consumer{Messages: 1, Bytes: 1 << 20, Start: leader.Start{From: leader.FromFirst}, Filter: "FALSE"}

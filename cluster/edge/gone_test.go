@@ -26,18 +26,14 @@ func homeRig(t *testing.T) (e *Edge, log *transient.Log, home Target, gone *atom
 	e, home, gone = newEdge(t, l), Target{Home: "self", Epoch: 2}, new(atomic.Bool)
 	e.cfg.HomeAlive = func(leader.EdgeID) bool { return !gone.Load() }
 	e.cfg.Locate = func(queue.ID) (Target, bool) { return home, true }
-	if err := e.Configure(t.Context(), 1, queue.Settings{Name: "q"}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, e.Configure(t.Context(), 1, queue.Settings{Name: "q"}))
 	return e, log, home, gone
 }
 
 func publishTo(t *testing.T, s *session, to confirm.Hearer, tag uint64) {
 	t.Helper()
 	m := queue.Message{Body: []byte("m"), TTL: queue.NoTTL}
-	if err := s.add(t.Context(), []queue.ID{1}, &m, confirm.Receipt{Confirms: to, Tag: tag}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.add(t.Context(), []queue.ID{1}, &m, confirm.Receipt{Confirms: to, Tag: tag}))
 }
 
 // The session and attachment for a dead process are freed, even if callers still refer to them. If the process turns
@@ -82,9 +78,7 @@ func TestSessionsOfADeadHomeNodeAreFreed(t *testing.T) {
 
 		gone.Store(false)
 		m := queue.Message{Body: []byte("n"), TTL: queue.NoTTL}
-		if err := e.Publish(t.Context(), []queue.ID{1}, &m, confirm.Receipt{Confirms: o, Tag: 2}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, e.Publish(t.Context(), []queue.ID{1}, &m, confirm.Receipt{Confirms: o, Tag: 2}))
 		time.Sleep(time.Second)
 		wantOutcomes(t, "after the home node returned", o, "ack", "ack", "ack")
 		log.Locked(func(s *queue.State) {

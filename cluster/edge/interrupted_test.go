@@ -14,9 +14,7 @@ func TestAnInterruptedOperationReportsNoWrongCount(t *testing.T) {
 	for fault, want := range map[txFault]error{noFault: nil, stepLost: nil, replyLost: leader.ErrUnavailable} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newTxRig(t)
-			if err := r.edge().Publish(r.ctx, []queue.ID{txLeft}, &queue.Message{TTL: queue.NoTTL}, confirm.Receipt{}); err != nil {
-				t.Fatal(err)
-			}
+			must(t, r.edge().Publish(r.ctx, []queue.ID{txLeft}, &queue.Message{TTL: queue.NoTTL}, confirm.Receipt{}))
 			synctest.Wait()
 			r.mu.Lock()
 			r.settleFault = fault

@@ -97,9 +97,7 @@ func TestAMovedMessageNeedsOneOfItsQueues(t *testing.T) {
 				g.Log.Propose(queue.EncodeCommands(queue.Level{Level: level.Fourth}, queue.Seal{Queue: sealed}, queue.Seal{Queue: sealedToo}), func([]queue.Answer, error) {})
 			}
 			for check, want := range map[*queue.DuplicateCheck]error{nil: nil, queue.NeverDuplicate(): c.want} {
-				if err := e.Publish(r.ctx, c.to, &queue.Message{DuplicateCheck: check}, confirm.Receipt{Confirms: result}); err != nil {
-					t.Fatal(err)
-				}
+				must(t, e.Publish(r.ctx, c.to, &queue.Message{DuplicateCheck: check}, confirm.Receipt{Confirms: result}))
 				synctest.Wait()
 				e.deletions.gone(sealed)
 				e.deletions.gone(sealedToo)

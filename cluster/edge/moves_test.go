@@ -21,9 +21,7 @@ func TestTransientDeadLettersBypassBlockedPublishes(t *testing.T) {
 		e.cfg.Locate = func(queue.ID) (Target, bool) { return Target{Home: "self", Epoch: 1}, true }
 		publish := func(m queue.Message, to *tally, tag uint64) {
 			m.Body, m.TTL = make([]byte, 256<<10), queue.NoTTL
-			if err := e.Publish(t.Context(), []queue.ID{1}, &m, confirm.Receipt{Confirms: to, Tag: tag}); err != nil {
-				t.Fatal(err)
-			}
+			must(t, e.Publish(t.Context(), []queue.ID{1}, &m, confirm.Receipt{Confirms: to, Tag: tag}))
 			synctest.Wait()
 		}
 		clients, logged, moved := &tally{seen: map[uint64]int{}}, &tally{seen: map[uint64]int{}}, &tally{seen: map[uint64]int{}}

@@ -74,9 +74,7 @@ func deletionRig(t *testing.T) (*Edge, *defined, *confirmRecorder) {
 		if id == 2 {
 			s.MaxLength, s.Overflow = queue.Limit{Set: true}, queue.RejectPublish
 		}
-		if err := e.Configure(t.Context(), id+1, s); err != nil {
-			t.Fatal(err)
-		}
+		must(t, e.Configure(t.Context(), id+1, s))
 	}
 	if _, err := e.Seal(t.Context(), 2, false, false); err != nil {
 		t.Fatal(err)
@@ -84,9 +82,7 @@ func deletionRig(t *testing.T) (*Edge, *defined, *confirmRecorder) {
 	o := &confirmRecorder{results: make(map[uint64]error)}
 	for i, to := range [][]queue.ID{{1}, {2}, {1, 2}, {2, 3}} {
 		m := queue.Message{Body: []byte("m"), TTL: queue.NoTTL}
-		if err := e.Publish(t.Context(), to, &m, confirm.Receipt{Confirms: o, Tag: uint64(i)}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, e.Publish(t.Context(), to, &m, confirm.Receipt{Confirms: o, Tag: uint64(i)}))
 	}
 	time.Sleep(time.Second)
 	wantOutcomes(t, "while the queue is being deleted", o, "ack", "", "", "nack")
@@ -114,9 +110,7 @@ func TestI4PublishToAQueueBeingDeletedIsConfirmed(t *testing.T) {
 		e.mu.Lock()
 		e.targets[2] = Target{Group: 1} // routed before the deletion, but published after it
 		e.mu.Unlock()
-		if err := e.Publish(t.Context(), []queue.ID{2}, &m, confirm.Receipt{Confirms: o, Tag: 9}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, e.Publish(t.Context(), []queue.ID{2}, &m, confirm.Receipt{Confirms: o, Tag: 9}))
 		time.Sleep(time.Second)
 		if got := o.of(9); got != "ack" {
 			t.Errorf("after its end: %q, want ack", got)

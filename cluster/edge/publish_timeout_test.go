@@ -25,9 +25,7 @@ func TestQ7PublishesTimeOutWithoutALeader(t *testing.T) {
 		publish := func(mayFail ...bool) {
 			for _, may := range mayFail {
 				m := queue.Message{Body: fmt.Appendf(nil, "%d", tag), RoutingKey: "k", TTL: queue.NoTTL}
-				if err := r.edge.Publish(t.Context(), []queue.ID{rigQueue}, &m, confirm.Receipt{Confirms: o, Tag: tag, MayFail: may}); err != nil {
-					t.Fatal(err)
-				}
+				must(t, r.edge.Publish(t.Context(), []queue.ID{rigQueue}, &m, confirm.Receipt{Confirms: o, Tag: tag, MayFail: may}))
 				tag++
 			}
 		}
@@ -71,9 +69,7 @@ func TestQ7BlockedPublishesTimeOutWithoutALeader(t *testing.T) {
 		for tag, may := range []bool{false, true, true} {
 			m := queue.Message{Body: make([]byte, 900), TTL: queue.NoTTL}
 			began := time.Now()
-			if err := r.edge.Publish(t.Context(), []queue.ID{rigQueue}, &m, confirm.Receipt{Confirms: o, Tag: uint64(tag), MayFail: may}); err != nil {
-				t.Fatal(err)
-			}
+			must(t, r.edge.Publish(t.Context(), []queue.ID{rigQueue}, &m, confirm.Receipt{Confirms: o, Tag: uint64(tag), MayFail: may}))
 			if took := time.Since(began); may && took != 30*time.Second {
 				t.Errorf("message %d waited %v", tag, took)
 			}
@@ -125,9 +121,7 @@ func TestQ7InFlightPublishesTimeOutAfterLeaderLoss(t *testing.T) {
 		log.part(true)
 		o := &confirmRecorder{results: make(map[uint64]error)}
 		m := queue.Message{Body: []byte("m"), TTL: queue.NoTTL}
-		if err := r.edge.Publish(t.Context(), []queue.ID{rigQueue}, &m, confirm.Receipt{Confirms: o, MayFail: true}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.edge.Publish(t.Context(), []queue.ID{rigQueue}, &m, confirm.Receipt{Confirms: o, MayFail: true}))
 		time.Sleep(time.Minute)
 		wantOutcomes(t, "while the leader is connected", o, "")
 		r.l.set(nil)

@@ -26,9 +26,7 @@ func returnAtRandom(t *testing.T, seed int64) {
 	const messages, consumers = 8, 3
 	rng := rand.New(rand.NewSource(seed))
 	r := newConsumerRig(t)
-	if err := r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q", Quorum: true}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q", Quorum: true}))
 	var log *stepLog
 	change := func() {
 		r.stop()

@@ -84,9 +84,7 @@ func TestUnconfirmedBatchesAreResentAfterReelection(t *testing.T) {
 			far := remoteEdge(t, newEdge(t, l))
 			confirms := &tally{seen: make(map[uint64]int)}
 			for tag := range uint64(messages) {
-				if err := far.Publish(t.Context(), []queue.ID{q}, &queue.Message{RoutingKey: "k", Body: []byte("body")}, confirm.Receipt{Confirms: confirms, Tag: tag}); err != nil {
-					t.Fatal(err)
-				}
+				must(t, far.Publish(t.Context(), []queue.ID{q}, &queue.Message{RoutingKey: "k", Body: []byte("body")}, confirm.Receipt{Confirms: confirms, Tag: tag}))
 				synctest.Wait() // one batch per message
 			}
 			time.Sleep(time.Minute)

@@ -23,9 +23,8 @@ var seed = flag.Int64("seed", 1, "of the faults")
 // flakyLog is a log that simulates leader changes. It may lose a batch before the append, or the response after it.
 type flakyLog struct {
 	*transient.Log
-	mu   sync.Mutex
-	rng  *rand.Rand
-	calm bool
+	mu  sync.Mutex
+	rng *rand.Rand
 }
 
 var errShaken = errors.New("leadership lost")
@@ -34,7 +33,7 @@ func (l *flakyLog) Propose(batch []byte, done func([]queue.Answer, error)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch n := l.rng.Intn(10); {
-	case l.calm || n > 2:
+	case n > 2:
 		l.Log.Propose(batch, done)
 	case n == 0:
 		done(nil, leader.ErrNotLeading)
@@ -144,9 +143,7 @@ func retry(t *testing.T, seed int64) {
 	pauses := rand.New(rand.NewSource(seed))
 	for i := range messages {
 		m := queue.Message{Body: fmt.Appendf(nil, "%d", i), TTL: queue.NoTTL}
-		if err := e.Publish(t.Context(), []queue.ID{q}, &m, confirm.Receipt{Confirms: confirms, Tag: uint64(i)}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, e.Publish(t.Context(), []queue.ID{q}, &m, confirm.Receipt{Confirms: confirms, Tag: uint64(i)}))
 		if pauses.Intn(20) == 0 {
 			time.Sleep(time.Millisecond)
 		}
@@ -208,9 +205,7 @@ func TestPublishingContinuesAfterForcedRecovery(t *testing.T) {
 			publish := func() {
 				tag++
 				m := queue.Message{Body: fmt.Appendf(nil, "%d", tag), TTL: queue.NoTTL}
-				if err := e.Publish(t.Context(), []queue.ID{5}, &m, confirm.Receipt{Confirms: confirms, Tag: tag}); err != nil {
-					t.Fatal(err)
-				}
+				must(t, e.Publish(t.Context(), []queue.ID{5}, &m, confirm.Receipt{Confirms: confirms, Tag: tag}))
 				time.Sleep(time.Millisecond)
 			}
 			for range 5 {
@@ -257,9 +252,7 @@ func TestPublishBlocksAtTheUnconfirmedLimit(t *testing.T) {
 			t.Error("the publisher is not seen to wait, or still is when it has given up")
 		}
 		defer l.lead(transient.NewLog(1<<30, func([]queue.ID) {}), leader.Config{})()
-		if err := e.Publish(t.Context(), []queue.ID{1}, &m, confirm.Receipt{}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, e.Publish(t.Context(), []queue.ID{1}, &m, confirm.Receipt{}))
 	})
 }
 
@@ -287,9 +280,7 @@ func TestLargeMessageIsNotStarved(t *testing.T) {
 		}
 		b.release(1_000)
 		// A waiter that gives up passes its turn to the next.
-		if err := b.acquire(ctx, 900, false); err != nil {
-			t.Fatal(err)
-		}
+		must(t, b.acquire(ctx, 900, false))
 		gone, leave := context.WithTimeout(ctx, 50*time.Millisecond)
 		defer leave()
 		if err := b.acquire(gone, 1_000, false); !errors.Is(err, context.DeadlineExceeded) {
@@ -316,9 +307,7 @@ func TestRestartedHomeNodeGetsANewSession(t *testing.T) {
 		confirms := &tally{seen: make(map[uint64]int)}
 		for _, q := range []queue.ID{1, 2} {
 			m := queue.Message{Body: []byte("x"), TTL: queue.NoTTL}
-			if err := e.Publish(t.Context(), []queue.ID{q}, &m, confirm.Receipt{Confirms: confirms, Tag: uint64(q)}); err != nil {
-				t.Fatal(err)
-			}
+			must(t, e.Publish(t.Context(), []queue.ID{q}, &m, confirm.Receipt{Confirms: confirms, Tag: uint64(q)}))
 			time.Sleep(time.Second)
 		}
 		log.Locked(func(s *queue.State) {
@@ -352,13 +341,18 @@ func TestPublishingResumesToAHomeNodePresumedDead(t *testing.T) {
 				s.mu.Unlock()
 				synctest.Wait()
 			}
-			if err := e.Publish(t.Context(), []queue.ID{1}, &m, confirm.Receipt{Confirms: confirms, Tag: uint64(tag)}); err != nil {
-				t.Fatal(err)
-			}
+			must(t, e.Publish(t.Context(), []queue.ID{1}, &m, confirm.Receipt{Confirms: confirms, Tag: uint64(tag)}))
 			time.Sleep(10 * time.Second)
 			if confirms.count() != tag+1 || confirms.err != nil {
 				t.Fatalf("message %d: %d messages are confirmed, error %v", tag, confirms.count(), confirms.err)
 			}
 		}
 	})
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

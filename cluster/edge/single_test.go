@@ -15,9 +15,7 @@ import (
 func TestNextActiveConsumerGetsRequeuedMessagesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
-		if err := r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q", SingleActive: true}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q", SingleActive: true}))
 		first, held := r.subscribe(2)
 		_, next := r.subscribe(4)
 		r.publish("1", "2", "3", "4")
@@ -29,9 +27,7 @@ func TestNextActiveConsumerGetsRequeuedMessagesFirst(t *testing.T) {
 		requests := first.s.flush(nil)
 		a.mu.Unlock()
 		for _, request := range requests {
-			if err := a.link.send(request); err != nil {
-				t.Fatal(err)
-			}
+			must(t, a.link.send(request))
 			time.Sleep(time.Second) // gives the leader ample time between any two requests
 		}
 		wantBodies(t, "the next one", next.take(), "1*", "2*", "3", "4")
@@ -42,9 +38,7 @@ func TestNextActiveConsumerGetsRequeuedMessagesFirst(t *testing.T) {
 func TestSingleActiveConsumerSurvivesALeaderChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
-		if err := r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q", SingleActive: true, Quorum: true}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q", SingleActive: true, Quorum: true}))
 		var subs [3]*Subscription
 		var holds [3]*hold
 		for i := range subs {
@@ -73,9 +67,7 @@ func TestSingleActiveConsumerSurvivesALeaderChange(t *testing.T) {
 		r.publish("2")
 		time.Sleep(time.Second)
 		wantBodies(t, "and there", holds[1].take(), "2")
-		if err := subs[1].Cancel(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, subs[1].Cancel(t.Context()))
 		active("cancelled", 2)
 		if _, _, err := r.edge.Get(t.Context(), rigQueue, true); !errors.Is(err, leader.ErrSingleActive) {
 			t.Errorf("Get: %v", err)

@@ -30,9 +30,7 @@ func TestStampedMessagesAreStoredOnceAcrossNodesAndLeaders(t *testing.T) {
 			for n := range messages * (round + 1) / rounds {
 				m := queue.Message{Body: fmt.Append(nil, n), TTL: queue.NoTTL, Stamp: &queue.Stamp{Producer: queue.ProducerID{1}, Number: uint64(2 * n)}}
 				receipt := confirm.Receipt{Confirms: confirms, Tag: uint64(n)}
-				if err := []*Edge{r.edge, other}[round%2].Publish(t.Context(), []queue.ID{rigQueue}, &m, receipt); err != nil {
-					t.Fatal(err)
-				}
+				must(t, []*Edge{r.edge, other}[round%2].Publish(t.Context(), []queue.ID{rigQueue}, &m, receipt))
 				time.Sleep(time.Duration(random.Intn(2)) * time.Millisecond)
 			}
 		}
@@ -59,9 +57,7 @@ func TestExtensionsAreRedeliveredAndCountAsCredit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
 		m := queue.Message{TTL: queue.NoTTL, Extensions: sampleExtensions}
-		if err := r.edge.Publish(t.Context(), []queue.ID{rigQueue}, &m, confirm.Receipt{}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.edge.Publish(t.Context(), []queue.ID{rigQueue}, &m, confirm.Receipt{}))
 		s, h := r.subscribe(2)
 		for range 2 {
 			time.Sleep(time.Second)

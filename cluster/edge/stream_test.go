@@ -15,9 +15,7 @@ import (
 func TestStreamConsumersSurviveALeaderChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
-		if err := r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q", Stream: true}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q", Stream: true}))
 		read := func(messages int, from leader.From) (*Subscription, *hold) {
 			h := &hold{}
 			s, err := r.edge.Subscribe(t.Context(), rigQueue, leader.Consumer{Messages: messages, Bytes: 1 << 20, Start: leader.Start{From: from}}, h)
@@ -60,9 +58,7 @@ func TestStreamConsumersSurviveALeaderChange(t *testing.T) {
 		}
 		wantBodies(t, "every one, in order", all.take(), want...)
 		wantBodies(t, "as far as its credit goes", few.take(), append([]string{"5", "6"}, want[:18]...)...)
-		if err := slow.Cancel(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, slow.Cancel(t.Context()))
 		slow.Release(leader.Requeue)
 		r.change()
 		if c, err := r.edge.Observe(t.Context(), rigQueue); err != nil || c.Consumers != 2 || c.Ready != 26 || c.Unacked != 0 {

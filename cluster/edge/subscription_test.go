@@ -82,9 +82,7 @@ func newConsumerRig(t *testing.T) *consumerRig {
 	r.edge = newEdge(t, r.l)
 	r.lead()
 	t.Cleanup(func() { r.stop() })
-	if err := r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q"}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q"}))
 	return r
 }
 
@@ -190,9 +188,7 @@ func TestCancelAndReleaseAcrossALeaderChange(t *testing.T) {
 		s, h := r.subscribe(1)
 		r.publish("1", "2")
 		wantBodies(t, "one", h.take(), "1")
-		if err := s.Cancel(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.Cancel(t.Context()))
 		r.change()
 		_, other := r.subscribe(5)
 		wantBodies(t, "1 is held though its consumer is cancelled", other.take(), "2*")
@@ -234,9 +230,7 @@ func TestConsumersAreNotifiedOfQueueDeletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
 		_, h := r.subscribe(1)
-		if err := r.edge.ForgetQueue(t.Context(), rigQueue, Target{Group: 1}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.edge.ForgetQueue(t.Context(), rigQueue, Target{Group: 1}))
 		synctest.Wait()
 		if !errors.Is(h.cancelled, leader.ErrNoQueue) {
 			t.Fatalf("cancelled: %v", h.cancelled)
@@ -314,9 +308,7 @@ func TestReleaseDoesNotWaitForALostUnseenSettlement(t *testing.T) {
 		log.hold(true)
 		s.Settle(leader.Ack, one(got[1].Seq))
 		s.Settle(leader.Unseen, one(got[0].Seq))
-		if err := s.Cancel(t.Context()); err != nil { // flushes all pending requests
-			t.Fatal(err)
-		}
+		must(t, s.Cancel(t.Context())) // flushes all pending requests
 		a := r.breakLink()
 		time.Sleep(time.Second)
 		s.Release(leader.Requeue)
@@ -335,9 +327,7 @@ func TestReleaseDoesNotWaitForALostUnseenSettlement(t *testing.T) {
 func TestFailedDeliveryCountsOnceAcrossALeaderChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, log := newSlowRig(t)
-		if err := r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q", Quorum: true}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q", Quorum: true}))
 		s, h := r.subscribe(5)
 		r.publish("1")
 		got := h.take()
@@ -368,9 +358,7 @@ func newSlowRig(t *testing.T) (*consumerRig, *slowLog) {
 	r := &consumerRig{t: t, l: l, log: log.Log, edge: newEdge(t, l)}
 	r.stop = l.lead(log, leader.Config{})
 	t.Cleanup(func() { r.stop() })
-	if err := r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q"}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, r.edge.Configure(t.Context(), rigQueue, queue.Settings{Name: "q"}))
 	return r, log
 }
 

@@ -26,9 +26,7 @@ func TestPreparedMessagesAreDeduplicatedAndScheduled(t *testing.T) {
 		scheduled.Message.Extensions = queue.Extensions(nil).WithDue(time.Now().Add(time.Hour).UnixMilli(), "")
 		primary := routed(string(make([]byte, 1000)), txLeft)
 		for range 2 {
-			if err := r.edge().Commit(r.ctx, Transaction{Messages: []queue.Routed{byQueue, byExchange, scheduled, primary}}); err != nil {
-				t.Fatal(err)
-			}
+			must(t, r.edge().Commit(r.ctx, Transaction{Messages: []queue.Routed{byQueue, byExchange, scheduled, primary}}))
 		}
 		r.want(txLocal, "a")
 		r.want(txRight, "b")
@@ -48,18 +46,14 @@ func TestACommitFreesTheKeyOfAMessageGroup(t *testing.T) {
 			r.configure(txInput, queue.Settings{GroupKey: "routing-key"})
 			first, second := routed("a", txInput), routed("b", txInput)
 			first.Message.RoutingKey, second.Message.RoutingKey = "key", "key"
-			if err := r.edge().Commit(r.ctx, Transaction{Messages: []queue.Routed{first, second}}); err != nil {
-				t.Fatal(err)
-			}
+			must(t, r.edge().Commit(r.ctx, Transaction{Messages: []queue.Routed{first, second}}))
 			r.inject(func(step int) txFault { return map[int]txFault{0: fault}[step] })
 			for range 2 {
 				tx, ok := r.take(r.edge(), leader.Ack, txLeft)
 				if _, overtaken := r.take(r.edge(), leader.Ack); !ok || overtaken {
 					t.Fatalf("the first consumer got a message: %v, the second: %v", ok, overtaken)
 				}
-				if err := r.edge().Commit(r.ctx, tx); err != nil {
-					t.Fatal(err)
-				}
+				must(t, r.edge().Commit(r.ctx, tx))
 			}
 			r.want(txLeft, "a", "b")
 		})

@@ -398,9 +398,7 @@ func TestARefusalLeavesTheDeliveryWithItsConsumer(t *testing.T) {
 				t.Errorf("%d parts are still prepared", prepared)
 			}
 			r.configure(full, queue.Settings{})
-			if err := r.edge().Commit(r.ctx, tx); err != nil {
-				t.Fatal(err)
-			}
+			must(t, r.edge().Commit(r.ctx, tx))
 			r.want(txInput)
 			for _, id := range []queue.ID{txLocal, txLeft, txRight} {
 				r.want(id, "a")
@@ -425,9 +423,7 @@ func TestRequeuesInATransactionCountTowardTheDeliveryLimit(t *testing.T) {
 			{leader.Reject, leader.Counts{DeadLetters: 2}},
 		} {
 			tx, _ := r.take(r.edge(), step.outcome, txLeft)
-			if err := r.edge().Commit(r.ctx, tx); err != nil {
-				t.Fatal(err)
-			}
+			must(t, r.edge().Commit(r.ctx, tx))
 			if got, err := r.peers.Counts(r.ctx, txInput); got != step.want || err != nil {
 				t.Fatalf("after commit %d the queue counts %+v, %v; want %+v", i, got, err, step.want)
 			}
@@ -447,19 +443,13 @@ func TestACommitToADeletedQueueKeepsItsInput(t *testing.T) {
 		wantAbort(t, r.edge().Commit(r.ctx, tx), queue.TxQueueDeleted)
 
 		// The group has removed the queue, and the coordinator's definitions still have it.
-		if err := r.peers.Revise(r.ctx, queue.Revise{Queue: txRight, Revision: 1, Settings: queue.Settings{Name: "level 4"}}); err != nil {
-			t.Fatal(err)
-		}
-		if err := r.peers.ForgetQueue(r.ctx, txRight, Target{Group: uint64(txRight / 10)}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.peers.Revise(r.ctx, queue.Revise{Queue: txRight, Revision: 1, Settings: queue.Settings{Name: "level 4"}}))
+		must(t, r.peers.ForgetQueue(r.ctx, txRight, Target{Group: uint64(txRight / 10)}))
 		tx.Messages = []queue.Routed{routed("a", txLeft, txRight)}
 		wantAbort(t, r.edge().Commit(r.ctx, tx), queue.TxQueueDeleting)
 
 		tx.Messages = []queue.Routed{routed("again", txLeft)}
-		if err := r.edge().Commit(r.ctx, tx); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.edge().Commit(r.ctx, tx))
 		r.want(txLeft, "again")
 	})
 }
@@ -472,9 +462,7 @@ func TestTransactionsAndDeletedQueues(t *testing.T) {
 		r.inject(func(step int) txFault { return map[int]txFault{0: stepLost}[step] })
 		r.fill(txInput, "b") // under the next leader
 		held, _ := r.take(r.edge(), leader.Ack, txLocal)
-		if err := r.peers.ForgetQueue(r.ctx, txInput, Target{Group: 1}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.peers.ForgetQueue(r.ctx, txInput, Target{Group: 1}))
 		if err := r.edge().Commit(r.ctx, held); err != nil {
 			t.Errorf("a message that was held until the deletion: %v", err)
 		}

@@ -23,12 +23,8 @@ func TestFlippedBitIsRepairedByTheOthers(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				w := frequentSnapshots(newWorld(t))
-				ps := w.startThree()
-				l := awaitLeading(t, ps)
-				mustPropose(t, l, configure)
-				for i := uint64(1); i <= 60; i++ {
-					paced(t, l, large(i))
-				}
+				ps, l := w.startWithQueue()
+				pacedRange(t, l, large, 1, 60)
 				mustPropose(t, l, settle(10, 30))
 				awaitEqual(t, ps)
 				broken := without(ps, l)[0]
@@ -65,9 +61,7 @@ func TestFlippedBitIsRepairedByTheOthers(t *testing.T) {
 func TestUnreadableEndOfTheLogIsRepairedByTheOthers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		for i := uint64(1); i <= 10; i++ {
 			mustPropose(t, l, numbered(i))
 		}
@@ -82,9 +76,7 @@ func TestUnreadableEndOfTheLogIsRepairedByTheOthers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := d.fs.Spoil(tail, int64(len(strings.TrimRight(string(b), "\x00")))-1); err != nil {
-			t.Fatal(err)
-		}
+		must(t, d.fs.Spoil(tail, int64(len(strings.TrimRight(string(b), "\x00")))-1))
 		rest[0].stop()
 		broken = w.start(broken.id, three...)
 		time.Sleep(time.Minute)
@@ -118,9 +110,7 @@ func TestNewGroupStartsDespiteEarlierLogCorruption(t *testing.T) {
 			err = l.Group(99).StoreLog(&raft.Log{Index: 1, Term: 1})
 			stop()
 			wait()
-			if err := errors.Join(err, l.Close(), d.fs.Spoil("log/0000000000000001.seg", 0)); err != nil {
-				t.Fatal(err)
-			}
+			must(t, errors.Join(err, l.Close(), d.fs.Spoil("log/0000000000000001.seg", 0)))
 		}
 		ps := w.startThree()
 		for _, p := range ps {
@@ -138,17 +128,13 @@ func TestNewGroupStartsDespiteEarlierLogCorruption(t *testing.T) {
 func TestPossiblyLostGroupIsNotBootstrappedAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		awaitEqual(t, ps)
 		broken := without(ps, l)[0]
 		broken.kill()
 		d, empty := w.disks[broken.id], newDisk(1)
 		d.stable, d.snapshots = empty.stable, empty.snapshots
-		if err := d.fs.Spoil("log/0000000000000001.seg", 0); err != nil {
-			t.Fatal(err)
-		}
+		must(t, d.fs.Spoil("log/0000000000000001.seg", 0))
 		w.forgets = broken.id
 		rest := without(ps, broken)
 		rest[0].stop()
@@ -175,9 +161,7 @@ func TestOnlyReplicaIsRetriedAfterAReadError(t *testing.T) {
 		p.kill()
 		well := w.disks[p.id].fs
 		w.disks[p.id].fs = well.Clone()
-		if err := w.disks[p.id].fs.Spoil("log/0000000000000001.seg", 0); err != nil {
-			t.Fatal(err)
-		}
+		must(t, w.disks[p.id].fs.Spoil("log/0000000000000001.seg", 0))
 		p = w.start(p.id, three[0])
 		time.Sleep(time.Minute)
 		if p.reopened() != nil || len(p.host.Damaged()) != 1 {
@@ -207,9 +191,7 @@ func flip(t *testing.T, d *disk, rng *rand.Rand) {
 		t.Fatal(err)
 	}
 	at := rng.IntN(len(strings.TrimRight(string(b), "\x00")) + 1)
-	if err := d.fs.Poke(name, []byte{b[at] ^ 1<<rng.IntN(8)}, int64(at)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, d.fs.Poke(name, []byte{b[at] ^ 1<<rng.IntN(8)}, int64(at)))
 }
 
 // readAll reads every remaining message and checks that each successful read returns the right data.
@@ -245,12 +227,8 @@ func TestCorruptEntryIsNeverApplied(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				w := newWorld(t)
-				ps := w.startThree()
-				l := awaitLeading(t, ps)
-				mustPropose(t, l, configure)
-				for i := uint64(1); i <= 60; i++ {
-					paced(t, l, large(i))
-				}
+				ps, l := w.startWithQueue()
+				pacedRange(t, l, large, 1, 60)
 				awaitEqual(t, ps)
 				broken := whose(ps, l)
 				rest := without(ps, broken)
@@ -287,7 +265,5 @@ func TestCorruptEntryIsNeverApplied(t *testing.T) {
 func flipBody(t *testing.T, d *disk) {
 	t.Helper()
 	name := "log/0000000000000001.seg"
-	if err := d.fs.Poke(name, []byte{0xff}, 512<<10); err != nil {
-		t.Fatal(err)
-	}
+	must(t, d.fs.Poke(name, []byte{0xff}, 512<<10))
 }

@@ -12,12 +12,8 @@ import (
 func TestReplicasWaitForADescriptor(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
-		for i := uint64(1); i <= 60; i++ {
-			paced(t, l, large(i))
-		}
+		ps, l := w.startWithQueue()
+		pacedRange(t, l, large, 1, 60)
 		awaitEqual(t, ps)
 		short := without(ps, l)[0]
 		rest := without(ps, short)
@@ -70,21 +66,15 @@ func TestReplicasWaitForADescriptor(t *testing.T) {
 func TestDescriptorShortageDoesNotMarkAReplicaCorrupt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
-		for i := uint64(1); i <= 60; i++ {
-			paced(t, l, large(i))
-		}
+		ps, l := w.startWithQueue()
+		pacedRange(t, l, large, 1, 60)
 		awaitEqual(t, ps)
 		short := without(ps, l)[0]
 		short.kill()
 		w.cache, w.files = 1<<10, 1
 		w.disks[short.id].snapshots.clear()
 		short = w.start(short.id, three...)
-		if err := short.host.Retire(theGroup); err != nil {
-			t.Fatal(err)
-		}
+		must(t, short.host.Retire(theGroup))
 		w.disks[short.id].snapshots.clear()
 		disk := w.disks[short.id].fs
 		disk.FailOpens(syscall.EMFILE)
@@ -92,9 +82,7 @@ func TestDescriptorShortageDoesNotMarkAReplicaCorrupt(t *testing.T) {
 			t.Errorf("ensure: %v, corrupt: %v", err, short.host.Damaged())
 		}
 		disk.FailOpens(nil)
-		if err := short.host.Ensure(theGroup, three); err != nil {
-			t.Fatal(err)
-		}
+		must(t, short.host.Ensure(theGroup, three))
 		short.group = short.reopened()
 		awaitEqual(t, append(without(ps, ps[0])[:0:0], l, short))
 		if f := short.host.Figures(); f.Rebuilt > 0 {
@@ -107,17 +95,11 @@ func TestDescriptorShortageDoesNotMarkAReplicaCorrupt(t *testing.T) {
 func TestDescriptorShortageDoesNotRestoreAnOlderSnapshot(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
-		for i := uint64(1); i <= 300; i++ {
-			paced(t, l, padded(i))
-		}
+		ps, l := w.startWithQueue()
+		pacedRange(t, l, padded, 1, 300)
 		awaitEqual(t, ps)
 		short := without(ps, l)[0]
-		if err := short.host.Retire(theGroup); err != nil {
-			t.Fatal(err)
-		}
+		must(t, short.host.Retire(theGroup))
 		snapshotStore := w.disks[short.id].snapshots
 		taken, _ := snapshotStore.List()
 		if first := firstIndex(t, short); len(taken) < 2 || first <= taken[1].Index+1 {
@@ -135,9 +117,7 @@ func TestDescriptorShortageDoesNotRestoreAnOlderSnapshot(t *testing.T) {
 		if err := short.host.Ensure(theGroup, three); !errors.Is(err, syscall.EMFILE) || len(short.host.Damaged()) > 0 {
 			t.Errorf("ensure: %v, corrupt: %v", err, short.host.Damaged())
 		}
-		if err := short.host.Ensure(theGroup, three); err != nil {
-			t.Fatal(err)
-		}
+		must(t, short.host.Ensure(theGroup, three))
 		short.group = short.reopened()
 		awaitEqual(t, ps)
 	})

@@ -98,9 +98,7 @@ func TestAnEntryThatTheLeaderFailedToStoreLeavesReplicasEqual(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		full := w.rejectOnce(raft.LogCommand)
-		ps := w.startThree()
-		a := awaitLeading(t, ps)
-		mustPropose(t, a, configure)
+		ps, a := w.startWithQueue()
 		mustPropose(t, a, numbered(1))
 		awaitEqual(t, ps)
 		full.Store(a)

@@ -12,9 +12,7 @@ import (
 func TestIneligibleNodeLeadsNoGroup(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		w.prefer(l.id)
 		l.host.Yield(true)
 		start := time.Now()
@@ -45,9 +43,7 @@ func TestIneligibleNodeLeadsNoGroup(t *testing.T) {
 func TestHandOverReturnsIfNoNodeAcceptsLeadership(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		for _, p := range ps {
 			p.host.Yield(true)
 		}
@@ -67,9 +63,7 @@ func TestHandOverReturnsIfNoNodeAcceptsLeadership(t *testing.T) {
 func TestNoTransferIsTriedToAnIneligibleNode(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		w.yield(three...)
 		for _, p := range ps {
 			p.host.Yield(true)
@@ -92,9 +86,7 @@ func TestNoTransferIsTriedToAnIneligibleNode(t *testing.T) {
 func TestRefusedTransferCanSucceedLaterInTheSameTerm(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		for _, p := range ps {
 			p.host.Yield(true)
 		}
@@ -120,9 +112,7 @@ func TestRefusedTransferCanSucceedLaterInTheSameTerm(t *testing.T) {
 func TestAForgottenMemberIsRemovedFirst(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		dead := without(ps, l)[0]
 		dead.kill()
 		target := []string{l.id, without(ps, l)[1].id, "d@1"} // d is not running
@@ -152,9 +142,7 @@ func TestAForgottenMemberIsRemovedFirst(t *testing.T) {
 func TestVoterStaysIfTheOthersLackAMajority(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		dead := without(ps, l)[0]
 		dead.kill()
 		target := []string{l.id, dead.id}
@@ -188,9 +176,7 @@ func TestDeadVoterIsRemovedBeforeALiveOne(t *testing.T) {
 func TestMoveSurvivesTheDeathOfItsLeader(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		for i := uint64(1); i <= 50; i++ {
 			mustPropose(t, l, numbered(i))
 		}

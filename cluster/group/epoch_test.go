@@ -18,12 +18,8 @@ func TestForcedRecoveryRestoresAGroup(t *testing.T) {
 	for _, empty := range []bool{false, true} {
 		bubble(t, func(t *testing.T) {
 			w := frequentSnapshots(newWorld(t))
-			ps := w.startThree()
-			l := awaitLeading(t, ps)
-			mustPropose(t, l, configure)
-			for i := uint64(1); i <= 30; i++ {
-				paced(t, l, padded(i))
-			}
+			ps, l := w.startWithQueue()
+			pacedRange(t, l, padded, 1, 30)
 			awaitEqual(t, ps)
 			source := without(ps, l)[0]
 			cut(w.network, source)
@@ -44,9 +40,7 @@ func TestForcedRecoveryRestoresAGroup(t *testing.T) {
 			begin := func(ps ...*process) {
 				w.live(epoch, ps...)
 				for _, p := range ps {
-					if err := p.host.Ensure(theGroup, three); err != nil {
-						t.Fatal(err)
-					}
+					must(t, p.host.Ensure(theGroup, three))
 				}
 			}
 			begin(source)
@@ -103,25 +97,19 @@ func TestForcedRecoveryRestoresAGroup(t *testing.T) {
 func TestCorruptReplicaDuringForcedRecovery(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		mustPropose(t, l, numbered(1))
 		awaitEqual(t, ps)
 		broken, source := without(ps, l)[0], without(ps, l)[1]
 		l.kill()
-		if err := broken.host.Rebuild(theGroup, errFlipped); err != nil {
-			t.Fatal(err)
-		}
+		must(t, broken.host.Rebuild(theGroup, errFlipped))
 		w.live(Life{Number: 1, Heir: broken.id}, broken)
 		time.Sleep(time.Minute)
 		if broken.reopened() != nil || !slices.Equal([]uint64{1}, bodies(t, source)) {
 			t.Fatal("a corrupt recovery source was opened or wiped")
 		}
 		w.live(Life{Number: 2, Heir: source.id}, broken, source)
-		if err := source.host.Ensure(theGroup, nil); err != nil {
-			t.Fatal(err)
-		}
+		must(t, source.host.Ensure(theGroup, nil))
 		await(t, "an empty replica", time.Minute, func() bool { return broken.reopened() != nil })
 		ps = []*process{source, broken}
 		reconcile(t, ps, source.id, broken.id)
@@ -137,9 +125,7 @@ func TestCorruptReplicaDuringForcedRecovery(t *testing.T) {
 func TestRecoverySourceThatNeverStartsCanBeReplaced(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		mustPropose(t, l, numbered(1))
 		awaitEqual(t, ps)
 		dead, next, other := without(ps, l)[0], without(ps, l)[1], l
@@ -148,9 +134,7 @@ func TestRecoverySourceThatNeverStartsCanBeReplaced(t *testing.T) {
 			t.Helper()
 			w.live(epoch, next, other)
 			for _, p := range []*process{next, other} {
-				if err := p.host.Ensure(theGroup, nil); err != nil {
-					t.Fatal(err)
-				}
+				must(t, p.host.Ensure(theGroup, nil))
 			}
 		}
 		ensure(Life{Number: 1, Heir: dead.id})
@@ -213,12 +197,8 @@ func TestLaggingRecoverySourceDropsMessagesWithoutBodies(t *testing.T) {
 
 func recoverFromLaggingSource(t *testing.T, wrap func(Entries, uint64) Entries) {
 	w := frequentSnapshots(newWorld(t))
-	ps := w.startThree()
-	l := awaitLeading(t, ps)
-	mustPropose(t, l, configure)
-	for i := uint64(1); i <= 100; i++ {
-		paced(t, l, padded(i))
-	}
+	ps, l := w.startWithQueue()
+	pacedRange(t, l, padded, 1, 100)
 	awaitEqual(t, ps)
 	for _, p := range ps {
 		p.kill()
@@ -228,9 +208,7 @@ func recoverFromLaggingSource(t *testing.T, wrap func(Entries, uint64) Entries) 
 		it, _ := s.Queue(theQueue).After(4)
 		entry = it.Ref.Index
 	})
-	if err := w.disks[ps[0].id].stable.SetUint64(keySettledBy, 1000); err != nil {
-		t.Fatal(err)
-	}
+	must(t, w.disks[ps[0].id].stable.SetUint64(keySettledBy, 1000))
 	w.wrap = func(_ string, e Entries) Entries { return wrap(e, entry) }
 	w.live(Life{Number: 1, Heir: ps[0].id}, ps[0])
 	source := w.start(ps[0].id)

@@ -17,9 +17,7 @@ import (
 func TestResultsArriveInProposalOrder(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		const n = 500
 		type answer struct {
 			i, seq uint64
@@ -150,9 +148,7 @@ func TestKillingAllReplicasLosesNothing(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.limits.Entries = 512
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		for i := uint64(1); i <= 1500; i++ { // more than a snapshot's threshold
 			mustPropose(t, l, numbered(i))
 			if i%100 == 0 {
@@ -234,9 +230,7 @@ func TestDeadLettersSurviveKillingAllReplicas(t *testing.T) {
 func TestLeaderWithoutMajorityConfirmsNothing(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		rest := without(ps, l)
 		for _, p := range rest {
 			p.kill()
@@ -300,9 +294,7 @@ func TestStoppingTransfersLeadership(t *testing.T) {
 func TestReplicasMoveOneStepAtATime(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		for i := uint64(1); i <= 200; i++ {
 			mustPropose(t, l, numbered(i))
 		}
@@ -371,9 +363,7 @@ func TestPartitionedLeaderIsReplacedAndRejoins(t *testing.T) {
 func replaced(t *testing.T) (took time.Duration) {
 	t.Helper()
 	w := newWorld(t)
-	ps := w.startThree()
-	l := awaitLeading(t, ps)
-	mustPropose(t, l, configure)
+	ps, l := w.startWithQueue()
 	cut(w.network, l)
 	rest := without(ps, l)
 	start := time.Now()
@@ -408,9 +398,7 @@ func TestReplicaRetiredDuringShutdownIsStopped(t *testing.T) {
 		end()
 		p.host.ctx = ended // Run has not noticed the cancellation yet
 		p.host.mu.Unlock()
-		if err := p.host.Retire(theGroup); err != nil {
-			t.Fatal(err)
-		}
+		must(t, p.host.Retire(theGroup))
 		stopped := make(chan struct{})
 		go func() {
 			p.stop()

@@ -440,6 +440,15 @@ func (w *world) startThree() []*process {
 	return ps
 }
 
+// startWithQueue starts three nodes and creates theQueue. It returns the nodes and their leader.
+func (w *world) startWithQueue() ([]*process, *process) {
+	w.t.Helper()
+	ps := w.startThree()
+	l := awaitLeading(w.t, ps)
+	mustPropose(w.t, l, configure)
+	return ps, l
+}
+
 func await(t testing.TB, what string, limit time.Duration, ok func() bool) time.Duration {
 	t.Helper()
 	start := time.Now()
@@ -561,3 +570,10 @@ func bubble(t *testing.T, f func(t *testing.T)) {
 var notLeading = func(err error) bool { return errors.Is(err, leader.ErrNotLeading) }
 
 func reader(b []byte) io.ReadCloser { return io.NopCloser(bytes.NewReader(b)) }
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -19,9 +19,7 @@ import (
 func TestOlderVersionStopsItsReplicaAndKeepsItsData(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		for i := uint64(1); i <= 5; i++ {
 			mustPropose(t, l, numbered(i))
 		}
@@ -33,9 +31,7 @@ func TestOlderVersionStopsItsReplicaAndKeepsItsData(t *testing.T) {
 
 		// Append the entry that a leader of a newer version would append.
 		future := l.group.raft.ApplyLog(raft.Log{Data: queue.EncodeCommands(queue.Level{Level: level.Known + 1})}, time.Second)
-		if err := future.Error(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, future.Error())
 		if err, ok := future.Response().(error); !ok || !errors.Is(err, level.ErrUnknown) {
 			t.Fatalf("the entry is answered with %v", future.Response())
 		}
@@ -88,9 +84,7 @@ func TestSnapshotFromANewerVersionIsNotCorruption(t *testing.T) {
 		t.Fatal(err)
 	}
 	sink := &shelfSink{snapshotStore: &snapshotStore{}}
-	if err := taken.Persist(sink); err != nil {
-		t.Fatal(err)
-	}
+	must(t, taken.Persist(sink))
 	taken.Release()
 	newer := slices.Clone(sink.data)
 	newer[snapshotHead+1] = level.Known + 1

@@ -11,12 +11,8 @@ import (
 func TestFollowerWithoutSpaceKeepsItsLog(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
-		for i := uint64(1); i <= 100; i++ {
-			paced(t, l, padded(i))
-		}
+		ps, l := w.startWithQueue()
+		pacedRange(t, l, padded, 1, 100)
 		awaitEqual(t, ps)
 		full := without(ps, l)[0]
 		last := full.group.raft.LastIndex()
@@ -53,12 +49,8 @@ func TestDeposedLeaderWithALongTailFollows(t *testing.T) {
 func deposed(t *testing.T) (wasReopened bool) {
 	t.Helper()
 	w := frequentSnapshots(newWorld(t))
-	ps := w.startThree()
-	old := awaitLeading(t, ps)
-	mustPropose(t, old, configure)
-	for i := uint64(1); i <= 20; i++ {
-		paced(t, old, padded(i))
-	}
+	ps, old := w.startWithQueue()
+	pacedRange(t, old, padded, 1, 20)
 	awaitEqual(t, ps)
 	rest := without(ps, old)
 	w.network.Partition([]string{old.id[:1]}, []string{rest[0].id[:1], rest[1].id[:1]})
@@ -66,9 +58,7 @@ func deposed(t *testing.T) (wasReopened bool) {
 		old.group.Propose(padded(1000), func([]queue.Answer, error) {})
 	}
 	l := awaitLeading(t, rest)
-	for i := uint64(21); i <= 150; i++ {
-		paced(t, l, padded(i))
-	}
+	pacedRange(t, l, padded, 21, 150)
 	time.Sleep(time.Second)
 	tail, first := old.group.raft.LastIndex(), firstIndex(t, l)
 	if tail <= l.group.raft.LastIndex() || first < 30 {

@@ -39,9 +39,7 @@ func reconcile(t *testing.T, ps []*process, target ...string) {
 func TestReplicaIsDispensableWhileTheOthersAreHealthy(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		awaitEqual(t, ps)
 		rest := without(ps, l)
 		gone := ""
@@ -80,12 +78,8 @@ func TestCorruptReplicaIsRebuilt(t *testing.T) {
 		t.Run(who, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				w := frequentSnapshots(newWorld(t))
-				ps := w.startThree()
-				l := awaitLeading(t, ps)
-				mustPropose(t, l, configure)
-				for i := uint64(1); i <= 150; i++ {
-					paced(t, l, padded(i))
-				}
+				ps, l := w.startWithQueue()
+				pacedRange(t, l, padded, 1, 150)
 				mustPropose(t, l, settle(20, 100))
 				awaitEqual(t, ps)
 				broken := l
@@ -93,9 +87,7 @@ func TestCorruptReplicaIsRebuilt(t *testing.T) {
 					broken = without(ps, l)[0]
 				}
 				rest := without(ps, broken)
-				if err := broken.host.Rebuild(theGroup, errFlipped); err != nil {
-					t.Fatal(err)
-				}
+				must(t, broken.host.Rebuild(theGroup, errFlipped))
 				if broken.reopened() != nil {
 					t.Error("the corrupt replica is still open")
 				}
@@ -128,16 +120,12 @@ func TestCorruptReplicaIsRebuilt(t *testing.T) {
 func TestRebuildResumesWhenDiskSpaceIsFreed(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		mustPropose(t, l, numbered(1))
 		awaitEqual(t, ps)
 		w.unwiped.Store(3)
 		broken := without(ps, l)[0]
-		if err := broken.host.Rebuild(theGroup, errFlipped); err != nil {
-			t.Fatal(err)
-		}
+		must(t, broken.host.Rebuild(theGroup, errFlipped))
 		await(t, "an empty replica", time.Minute, func() bool { return broken.reopened() != nil })
 		reconcile(t, ps, three...)
 		awaitEqual(t, ps)
@@ -157,9 +145,7 @@ func TestReplicaRecoversFromLostVotes(t *testing.T) {
 				}
 				l := awaitLeading(t, ps)
 				mustPropose(t, l, configure)
-				for i := uint64(1); i <= 100; i++ {
-					paced(t, l, padded(i))
-				}
+				pacedRange(t, l, padded, 1, 100)
 				forgetful := ps[0]
 				forgetful.kill()
 				d := w.disks[forgetful.id]
@@ -209,9 +195,7 @@ func TestRecoveryEpochSurvivesTheLossOfVotesAndLog(t *testing.T) {
 	if _, err := snapshots.Create(raft.SnapshotVersionMax, 9, peer.FirstTerm(2)+3, raft.Configuration{}, 1, nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := VotesLost("a", stable, unreadable{}, snapshots); err != nil {
-		t.Fatal(err)
-	}
+	must(t, VotesLost("a", stable, unreadable{}, snapshots))
 	step, err := storedNumber(stable, keyDiscardStep)
 	epoch, err2 := storedNumber(stable, keyEpoch)
 	if step != stepMarked || epoch != 2 || err != nil || err2 != nil {
@@ -224,18 +208,14 @@ func TestRecoveryEpochSurvivesTheLossOfVotesAndLog(t *testing.T) {
 func TestCorruptReplicaDoesNotVote(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		awaitEqual(t, ps)
 		broken, behind := without(ps, l)[0], without(ps, l)[1]
 		cut(w.network, behind)
 		for i := uint64(1); i <= 20; i++ {
 			mustPropose(t, l, numbered(i))
 		}
-		if err := broken.host.Rebuild(theGroup, errFlipped); err != nil {
-			t.Fatal(err)
-		}
+		must(t, broken.host.Rebuild(theGroup, errFlipped))
 		l.kill()
 		w.network.HealAll()
 		time.Sleep(time.Minute)
@@ -269,18 +249,12 @@ func TestRebuildResumesAfterACrash(t *testing.T) {
 	for _, step := range []uint64{stepMarked, stepRemoved, stepWiped} {
 		bubble(t, func(t *testing.T) {
 			w := frequentSnapshots(newWorld(t))
-			ps := w.startThree()
-			l := awaitLeading(t, ps)
-			mustPropose(t, l, configure)
-			for i := uint64(1); i <= 100; i++ {
-				paced(t, l, padded(i))
-			}
+			ps, l := w.startWithQueue()
+			pacedRange(t, l, padded, 1, 100)
 			broken := without(ps, l)[0]
 			broken.kill()
 			if step > stepMarked {
-				if err := l.group.removeReplica(broken.id); err != nil {
-					t.Fatal(err)
-				}
+				must(t, l.group.removeReplica(broken.id))
 			}
 			if step == stepWiped {
 				d := w.disks[broken.id]
@@ -288,9 +262,7 @@ func TestRebuildResumesAfterACrash(t *testing.T) {
 				fresh.stable = d.stable
 				w.disks[broken.id] = fresh
 			}
-			if err := w.disks[broken.id].stable.SetUint64(keyDiscardStep, step); err != nil {
-				t.Fatal(err)
-			}
+			must(t, w.disks[broken.id].stable.SetUint64(keyDiscardStep, step))
 			broken = w.start(broken.id, three...)
 			ps = append(without(ps, without(ps, l)[0]), broken)
 			await(t, "an empty replica", time.Minute, func() bool { return broken.reopened() != nil })
@@ -306,17 +278,11 @@ func TestRebuildResumesAfterACrash(t *testing.T) {
 func TestDiscardedReplicaLeavesNothing(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
-		for i := uint64(1); i <= 100; i++ {
-			paced(t, l, padded(i))
-		}
+		ps, l := w.startWithQueue()
+		pacedRange(t, l, padded, 1, 100)
 		out := without(ps, l)[0]
 		await(t, "the end", time.Minute, func() bool {
-			if err := out.host.Discard(theGroup); err != nil {
-				t.Fatal(err)
-			}
+			must(t, out.host.Discard(theGroup))
 			empty, err := out.host.empty(theGroup)
 			return empty && err == nil && out.reopened() == nil
 		})
@@ -326,9 +292,7 @@ func TestDiscardedReplicaLeavesNothing(t *testing.T) {
 		if taken, _ := w.disks[out.id].snapshots.List(); len(taken) > 0 {
 			t.Errorf("%d snapshots are left", len(taken))
 		}
-		if err := out.host.Ensure(theGroup, three); err != nil {
-			t.Fatal(err)
-		}
+		must(t, out.host.Ensure(theGroup, three))
 		reconcile(t, ps, three...)
 		awaitEqual(t, ps)
 	})
@@ -348,9 +312,7 @@ func TestReplicaWithOnlyIngestedBodiesIsNotEmpty(t *testing.T) {
 		if empty, err := p.host.empty(another); !empty || err != nil {
 			t.Fatalf("%v, %v before", empty, err)
 		}
-		if err := errors.Join(g.Adopt(5, 2, make([]byte, 100)), g.SyncAdopted()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, errors.Join(g.Adopt(5, 2, make([]byte, 100)), g.SyncAdopted()))
 		if empty, err := p.host.empty(another); empty || err != nil {
 			t.Errorf("%v, %v with a message", empty, err)
 		}
@@ -367,12 +329,8 @@ func TestUnusableDataIsRebuilt(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				w := frequentSnapshots(newWorld(t))
-				ps := w.startThree()
-				l := awaitLeading(t, ps)
-				mustPropose(t, l, configure)
-				for i := uint64(1); i <= 100; i++ {
-					paced(t, l, padded(i))
-				}
+				ps, l := w.startWithQueue()
+				pacedRange(t, l, padded, 1, 100)
 				broken := without(ps, l)[0]
 				rest := without(ps, broken)
 				broken.kill()

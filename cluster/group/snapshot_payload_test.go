@@ -14,20 +14,14 @@ func TestAnotherLeaderSendsAllBodies(t *testing.T) {
 		awaitLeading(t, []*process{p})
 		c := &snapshotPayload{group: p.group}
 		first := c.Receive(3)
-		if err := first.Adopt(100, 2, make([]byte, ingestSyncBytes)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, first.Adopt(100, 2, make([]byte, ingestSyncBytes)))
 		again := c.Receive(3)
 		if have := again.Have(); have != 100 {
 			t.Errorf("the same leader resumes after %d", have)
 		}
-		if err := again.Adopt(200, 2, make([]byte, 1)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, again.Adopt(200, 2, make([]byte, 1)))
 		other := c.Receive(4)
-		if err := again.(*payloadSink).sync(); err != nil { // a write of the old transfer that was still in flight
-			t.Fatal(err)
-		}
+		must(t, again.(*payloadSink).sync()) // a write of the old transfer that was still in flight
 		if have := other.Have(); have != p.group.fsm.position() {
 			t.Errorf("another leader resumes after %d", have)
 		}
@@ -39,15 +33,11 @@ func TestAnotherLeaderSendsAllBodies(t *testing.T) {
 func TestRestartedLeaderSendsASnapshotBeforeItCanCommit(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		away := without(ps, l)[0]
 		rest := without(ps, away)
 		away.kill()
-		for i := uint64(1); i <= 100; i++ {
-			paced(t, l, padded(i))
-		}
+		pacedRange(t, l, padded, 1, 100)
 		time.Sleep(time.Second)
 		paced(t, l, settle(1, 40)) // after the last snapshot
 		awaitEqual(t, rest)

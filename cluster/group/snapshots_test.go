@@ -30,6 +30,14 @@ func paced(t testing.TB, p *process, batch []byte) {
 	time.Sleep(10 * time.Millisecond)
 }
 
+// pacedRange calls paced with batch(n) for each n in [first, last].
+func pacedRange(t testing.TB, p *process, batch func(n uint64) []byte, first, last uint64) {
+	t.Helper()
+	for n := first; n <= last; n++ {
+		paced(t, p, batch(n))
+	}
+}
+
 // padded is a publish batch of one message whose body is n and 200 bytes more.
 func padded(n uint64) []byte {
 	var b queue.Builder
@@ -57,9 +65,7 @@ func firstIndex(t testing.TB, p *process) uint64 {
 func TestSnapshotsReleaseTheLog(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		for i := uint64(1); i <= 400; i++ {
 			paced(t, l, padded(i))
 			if i > 1 {
@@ -88,12 +94,8 @@ func TestIdleGroupReleasesItsLog(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.limits = SnapshotLimits{Bytes: 1 << 20, Entries: 10_000, Trailing: 2 << 10, TrailingHeld: 1 << 20}
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
-		for i := uint64(1); i <= 100; i++ {
-			paced(t, l, padded(i))
-		}
+		ps, l := w.startWithQueue()
+		pacedRange(t, l, padded, 1, 100)
 		mustPropose(t, l, settle(1, 100))
 		time.Sleep(time.Minute)
 		for _, p := range ps {
@@ -112,9 +114,7 @@ func TestIdleGroupReleasesItsLog(t *testing.T) {
 func TestIdleGroupTakesNoSnapshots(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, _ := w.startWithQueue()
 		time.Sleep(time.Hour)
 		for _, p := range ps {
 			if taken, _ := w.disks[p.id].snapshots.List(); len(taken) > 0 {
@@ -209,14 +209,10 @@ func (r *compactingLog) first() uint64 {
 func TestBodyCompactedAfterTheSnapshotIsOmitted(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		away := without(ps, l)[0]
 		away.kill()
-		for i := uint64(1); i <= 100; i++ {
-			paced(t, l, padded(i))
-		}
+		pacedRange(t, l, padded, 1, 100)
 		time.Sleep(time.Second)
 		taken, _ := w.disks[l.id].snapshots.List()
 		snapshotted := taken[0].Index
@@ -261,12 +257,8 @@ func TestBodyCompactedAfterTheSnapshotIsOmitted(t *testing.T) {
 func TestRestartAfterCompactingMessagesLiveInTheSnapshot(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
-		for i := uint64(1); i <= 100; i++ {
-			paced(t, l, padded(i))
-		}
+		ps, l := w.startWithQueue()
+		pacedRange(t, l, padded, 1, 100)
 		time.Sleep(time.Second)
 		paced(t, l, settle(1, 40))
 		awaitEqual(t, ps)
@@ -295,12 +287,8 @@ func TestRestartAfterCompactingMessagesLiveInTheSnapshot(t *testing.T) {
 func TestLeaderWithoutABodyIsRebuilt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
-		for i := uint64(1); i <= 100; i++ {
-			paced(t, l, padded(i))
-		}
+		ps, l := w.startWithQueue()
+		pacedRange(t, l, padded, 1, 100)
 		awaitEqual(t, ps)
 		w.disks[l.id].ingested.gone[20] = true
 		w.prefer(l.id)
@@ -339,9 +327,7 @@ func TestStateWithoutItsBodiesIsRefused(t *testing.T) {
 		taken := snap.(*snapshot)
 		for taken.frozen.Encode(1) {
 		}
-		if err := taken.write(&state, taken.frozen.Size()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, taken.write(&state, taken.frozen.Size()))
 		taken.Release()
 		restore := func(settledBy uint64) (*fsm, error) {
 			broken := make(chan error, 1)
@@ -373,17 +359,13 @@ func TestAFailingDiskStopsTheHost(t *testing.T) {
 	for _, broken := range []error{syscall.EIO, syscall.ENOSPC} {
 		bubble(t, func(t *testing.T) {
 			w := frequentSnapshots(newWorld(t))
-			ps := w.startThree()
-			l := awaitLeading(t, ps)
-			mustPropose(t, l, configure)
+			ps, l := w.startWithQueue()
 			other := without(ps, l)[0]
 			snapshotStore := w.disks[other.id].snapshots
 			snapshotStore.mu.Lock()
 			snapshotStore.broken = &fs.PathError{Op: "write", Path: "state.bin", Err: broken}
 			snapshotStore.mu.Unlock()
-			for i := uint64(1); i <= 100; i++ {
-				paced(t, l, padded(i))
-			}
+			pacedRange(t, l, padded, 1, 100)
 			time.Sleep(time.Minute)
 			switch end := other.ended.Load(); {
 			case broken == syscall.ENOSPC && end != nil:

@@ -9,12 +9,8 @@ import (
 func TestStatisticsTrackLeaderAndProgress(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
-		for i := uint64(1); i <= 100; i++ {
-			paced(t, l, padded(i))
-		}
+		ps, l := w.startWithQueue()
+		pacedRange(t, l, padded, 1, 100)
 		awaitEqual(t, ps)
 		time.Sleep(5 * time.Second) // wait until the followers know the commit index
 		for _, p := range ps {
@@ -67,9 +63,7 @@ func TestFollowerLagIsReported(t *testing.T) {
 		}
 		without(ps, l)[0].kill()
 		began := time.Now()
-		for i := uint64(1); i <= 50; i++ {
-			paced(t, l, padded(i))
-		}
+		pacedRange(t, l, padded, 1, 50)
 		size := int64(50 * (len(padded(1)) + entryBytes))
 		var behind int64
 		for _, f := range l.group.Figures().Followers {

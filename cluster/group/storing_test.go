@@ -134,9 +134,7 @@ func TestFailedAppendAfterTruncationReopensTheReplica(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		full := w.rejectOnce(raft.LogNoop)
-		ps := w.startThree()
-		a := awaitLeading(t, ps)
-		mustPropose(t, a, configure)
+		ps, a := w.startWithQueue()
 		rest := without(ps, a)
 		for i, p := range rest {
 			p.kill()

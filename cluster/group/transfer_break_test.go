@@ -31,9 +31,7 @@ func interruptTransfer(t *testing.T, thresholds []int, interrupt func(w *world, 
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
 		w.segments, w.rate = 16<<20, 4<<20
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		away := without(ps, l)[0]
 		away.kill()
 		const backlog = 600 // 64 KiB messages: 10 s at the transfer rate
@@ -93,9 +91,7 @@ func TestSnapshotTransferObeysItsRateLimit(t *testing.T) {
 		)
 		w := frequentSnapshots(newWorld(t))
 		w.segments, w.rate = 16<<20, rate
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		away := without(ps, l)[0]
 		away.kill()
 		for i := uint64(1); i <= backlog; i++ {

@@ -72,9 +72,7 @@ func TestALeaderThatCannotReadItsLogStops(t *testing.T) {
 			logs[id] = &lostLog{Entries: e}
 			return logs[id]
 		}
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		mustPropose(t, l, numbered(1))
 		awaitEqual(t, ps)
 		own := logs[l.id]
@@ -122,9 +120,7 @@ func TestLateReportsOfCorruptionAreIgnored(t *testing.T) {
 			}
 			return e
 		}
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		awaitEqual(t, ps)
 		broken := without(ps, l)[0]
 		old := broken.group
@@ -155,9 +151,7 @@ func TestLateReportsOfCorruptionAreIgnored(t *testing.T) {
 func TestAReplicaIsClosedBeforeItIsWiped(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
-		ps := w.startThree()
-		l := awaitLeading(t, ps)
-		mustPropose(t, l, configure)
+		ps, l := w.startWithQueue()
 		awaitEqual(t, ps)
 		broken := without(ps, l)[0]
 		var marked atomic.Bool

@@ -58,9 +58,7 @@ func TestAFullDiskIsFreed(t *testing.T) {
 				t.Fatalf("release to %d: %v", i*5, err)
 			}
 		}
-		if err := l.Group(1).DeleteRange(1, last-5); err != nil {
-			t.Fatal(err)
-		}
+		must(t, l.Group(1).DeleteRange(1, last-5))
 		time.Sleep(time.Minute)
 		more := live.store(rand.New(rand.NewPCG(2, 1)), entries(1, last+1, last+200, 1, 300))
 		store(t, l.Log, 1, more)
@@ -68,9 +66,7 @@ func TestAFullDiskIsFreed(t *testing.T) {
 		for range 2 {
 			wantLog(t, l.Log, 1, es[last-5:])
 			for _, e := range es {
-				if err := live.check(l.Group(1), e); err != nil {
-					t.Fatal(err)
-				}
+				must(t, live.check(l.Group(1), e))
 			}
 			l.mustEnd(t)
 			disk.Limit(-1)
@@ -91,9 +87,7 @@ func TestDiskFailureDuringCompactionStopsTheLog(t *testing.T) {
 					live.set(e.Index)
 				}
 			}
-			if err := l.Group(1).DeleteRange(1, 290); err != nil {
-				t.Fatal(err)
-			}
+			must(t, l.Group(1).DeleteRange(1, 290))
 			time.Sleep(time.Minute) // let the writer write its mark record
 			l.Group(1).SetLive(live)
 			disk.Slow(time.Millisecond)
@@ -113,21 +107,15 @@ func TestDiskFailureDuringCompactionStopsTheLog(t *testing.T) {
 				l.Close()
 			default: // compaction finished before the failure
 				heal()
-				if err := l.end(); err != nil {
-					t.Fatal(err)
-				}
+				must(t, l.end())
 			}
 			heal()
 			l = start(t, disk.Crash(), dir, small)
 			l.Group(1).SetLive(live)
 			for range 2 {
-				if err := errors.Join(l.Damaged(), corruption(l.Log)); err != nil {
-					t.Fatal(err)
-				}
+				must(t, errors.Join(l.Damaged(), corruption(l.Log)))
 				for _, e := range es {
-					if err := live.check(l.Group(1), e); err != nil {
-						t.Fatal(err)
-					}
+					must(t, live.check(l.Group(1), e))
 				}
 				wantLog(t, l.Log, 1, es[290:])
 				time.Sleep(time.Minute)
@@ -147,9 +135,7 @@ func TestCorruptionInCompactedSegmentsIsDetected(t *testing.T) {
 				live.set(e.Index)
 			}
 		}
-		if err := l.Group(1).DeleteRange(1, 300); err != nil {
-			t.Fatal(err)
-		}
+		must(t, l.Group(1).DeleteRange(1, 300))
 		l.Group(1).SetLive(live)
 		time.Sleep(time.Minute)
 		l.mustEnd(t)
@@ -182,18 +168,13 @@ func TestCorruptionInCompactedSegmentsIsDetected(t *testing.T) {
 			if !strings.HasSuffix(name, ".seg") {
 				continue
 			}
-			whole, err := disk.Peek(dir + "/" + name)
-			if err != nil {
-				t.Fatal(err)
-			}
+			whole := peek(t, disk, dir+"/"+name)
 			if !strings.Contains(name, "-") {
 				continue
 			}
 			rewritten++
 			lost := disk.Clone()
-			if err := lost.Remove(dir + "/" + name); err != nil {
-				t.Fatal(err)
-			}
+			must(t, lost.Remove(dir+"/"+name))
 			if !check(lost, name+" removed") {
 				t.Fatalf("the removal of %s was not detected", name)
 			}
@@ -204,9 +185,7 @@ func TestCorruptionInCompactedSegmentsIsDetected(t *testing.T) {
 			}
 			for range 20 {
 				d := disk.Clone()
-				if err := d.Cut(dir+"/"+name, rng.Int64N(int64(len(whole)))); err != nil {
-					t.Fatal(err)
-				}
+				must(t, d.Cut(dir+"/"+name, rng.Int64N(int64(len(whole)))))
 				if !check(d, name+" cut") {
 					t.Fatalf("the truncation of %s was not detected", name)
 				}
@@ -223,10 +202,7 @@ func TestCorruptionInCompactedSegmentsIsDetected(t *testing.T) {
 func TestCompactorDoesNotMarkAnIndispensableReplicaCorrupt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := writeGroups(t, 150, 700)
-		b, err := w.disk.Peek(w.segments[0])
-		if err != nil {
-			t.Fatal(err)
-		}
+		b := peek(t, w.disk, w.segments[0])
 		var spare atomic.Bool
 		found := make(chan uint64, 8)
 		cfg := small
@@ -237,15 +213,11 @@ func TestCompactorDoesNotMarkAnIndispensableReplicaCorrupt(t *testing.T) {
 		live := newLiveSet()
 		live.set(9, 0)
 		live.set(10, 0)
-		if err := l.Group(2).DeleteRange(1, 140); err != nil {
-			t.Fatal(err)
-		}
+		must(t, l.Group(2).DeleteRange(1, 140))
 		flip(t, w.disk, w.segments[0], int64(strings.Index(string(b), string(content(2, 9, 1, 700))))+500, 0)
 		l.Group(2).SetLive(live)
 		for _, g := range []uint64{1, 3} { // make the segment worth compacting
-			if err := l.Group(g).DeleteRange(1, 140); err != nil {
-				t.Fatal(err)
-			}
+			must(t, l.Group(g).DeleteRange(1, 140))
 			l.Group(g).SetLive(newLiveSet())
 		}
 		time.Sleep(30 * time.Minute)
@@ -257,9 +229,7 @@ func TestCompactorDoesNotMarkAnIndispensableReplicaCorrupt(t *testing.T) {
 		}
 		spare.Store(true)
 		time.Sleep(2 * time.Hour)
-		if err := l.Group(1).DeleteRange(1, 145); err != nil { // trigger another compaction
-			t.Fatal(err)
-		}
+		must(t, l.Group(1).DeleteRange(1, 145)) // trigger another compaction
 		time.Sleep(10 * time.Minute)
 		if len(found) != 1 {
 			t.Errorf("%d groups were marked corrupt once the other replicas were healthy, want 1", len(found))
@@ -272,15 +242,10 @@ func TestCompactorDoesNotMarkAnIndispensableReplicaCorrupt(t *testing.T) {
 func TestCorruptSegmentIsRemovedAfterDropGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := writeGroups(t, 12, 60)
-		b, err := w.disk.Peek(w.segments[0])
-		if err != nil {
-			t.Fatal(err)
-		}
+		b := peek(t, w.disk, w.segments[0])
 		flip(t, w.disk, w.segments[0], int64(strings.Index(string(b), string(content(3, 5, 1, 60))))+30, 3)
 		l := start(t, w.disk, dir, small)
-		if err := l.DropGroup(3); err != nil {
-			t.Fatal(err)
-		}
+		must(t, l.DropGroup(3))
 		l.mustEnd(t)
 		l = start(t, w.disk, dir, small)
 		live := newLiveSet()
@@ -289,13 +254,9 @@ func TestCorruptSegmentIsRemovedAfterDropGroup(t *testing.T) {
 			if g == 2 {
 				last = 11
 			}
-			if err := l.Group(g).DeleteRange(1, last-1); err != nil {
-				t.Fatal(err)
-			}
+			must(t, l.Group(g).DeleteRange(1, last-1))
 			store(t, l.Log, g, entries(g, last+1, last+100, 1, 1000))
-			if err := l.Group(g).DeleteRange(1, last+90); err != nil {
-				t.Fatal(err)
-			}
+			must(t, l.Group(g).DeleteRange(1, last+90))
 			l.Group(g).SetLive(live)
 		}
 		time.Sleep(time.Minute)
@@ -304,9 +265,7 @@ func TestCorruptSegmentIsRemovedAfterDropGroup(t *testing.T) {
 		}
 		l.mustEnd(t)
 		l = start(t, w.disk, dir, small)
-		if err := errors.Join(l.Damaged(), corruption(l.Log)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, errors.Join(l.Damaged(), corruption(l.Log)))
 		l.mustEnd(t)
 	})
 }

@@ -314,10 +314,7 @@ func segments(t testing.TB, disk *memfs.FS) (files int, size int64) {
 	}
 	for _, name := range names {
 		if strings.HasSuffix(name, ".seg") {
-			b, err := disk.Peek(dir + "/" + name)
-			if err != nil {
-				t.Fatal(err)
-			}
+			b := peek(t, disk, dir+"/"+name)
 			files, size = files+1, size+int64(len(b))
 		}
 	}
@@ -346,9 +343,7 @@ func TestStuckMessageDoesNotBlockCompaction(t *testing.T) {
 			if n == 0 {
 				l.Group(1).SetLive(live)
 			}
-			if err := l.Group(1).DeleteRange(1, first+90); err != nil {
-				t.Fatal(err)
-			}
+			must(t, l.Group(1).DeleteRange(1, first+90))
 			time.Sleep(2 * time.Second)
 			if files, size := segments(t, disk); files > 6 || size > 6*64<<10 {
 				t.Fatalf("round %d: %d files, %d bytes: %+v", n, files, size, l.Usage())
@@ -356,9 +351,7 @@ func TestStuckMessageDoesNotBlockCompaction(t *testing.T) {
 		}
 		for range 2 {
 			for _, e := range stuck {
-				if err := live.check(l.Group(1), e); err != nil {
-					t.Fatal(err)
-				}
+				must(t, live.check(l.Group(1), e))
 			}
 			l.mustEnd(t)
 			l = start(t, disk, dir, cfg)
@@ -381,9 +374,7 @@ func TestFullyLiveEntriesAreNotThinned(t *testing.T) {
 			}
 		}
 		live.set(27, 0)
-		if err := l.Group(1).DeleteRange(1, 299); err != nil {
-			t.Fatal(err)
-		}
+		must(t, l.Group(1).DeleteRange(1, 299))
 		l.Group(1).SetLive(live)
 		time.Sleep(time.Minute)
 		for range 2 {
@@ -425,9 +416,7 @@ func TestUnreleasedEntriesAreKept(t *testing.T) {
 				store(t, l.Log, 2, entries(2, i/10+1, i/10+1, 1, 50))
 			}
 		}
-		if err := errors.Join(l.Group(1).DeleteRange(1, 590), l.Group(2).DeleteRange(1, 7)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, errors.Join(l.Group(1).DeleteRange(1, 590), l.Group(2).DeleteRange(1, 7)))
 		time.Sleep(time.Minute)
 		if st := l.Stats(); st.Reclaimed < 5 {
 			t.Fatalf("%+v", st)

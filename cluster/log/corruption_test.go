@@ -34,9 +34,7 @@ func writeGroups(t *testing.T, count uint64, size int) *written {
 			store(t, l.Log, g, []*raft.Log{e})
 		}
 	}
-	if err := l.Group(2).DeleteRange(count, count); err != nil {
-		t.Fatal(err)
-	}
+	must(t, l.Group(2).DeleteRange(count, count))
 	w.want[2] = w.want[2][:count-1]
 	l.mustEnd(t)
 	names, err := w.disk.ReadDir(dir)
@@ -47,10 +45,7 @@ func writeGroups(t *testing.T, count uint64, size int) *written {
 		if !strings.HasSuffix(name, ".seg") {
 			continue
 		}
-		b, err := w.disk.Peek(dir + "/" + name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		b := peek(t, w.disk, dir+"/"+name)
 		if end := int64(len(strings.TrimRight(string(b), "\x00"))); end > 4096 {
 			w.segments, w.end = append(w.segments, dir+"/"+name), end
 		}
@@ -92,13 +87,8 @@ func (w *written) check(t *testing.T, disk *memfs.FS, what string, at int64) int
 
 func flip(t *testing.T, disk *memfs.FS, name string, at int64, bit int) {
 	t.Helper()
-	b, err := disk.Peek(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := disk.Poke(name, []byte{b[at] ^ 1<<bit}, at); err != nil {
-		t.Fatal(err)
-	}
+	b := peek(t, disk, name)
+	must(t, disk.Poke(name, []byte{b[at] ^ 1<<bit}, at))
 }
 
 func TestFlippedBitsAreFound(t *testing.T) {
@@ -123,10 +113,7 @@ func TestFlippedBitsAreFound(t *testing.T) {
 		for range 400 {
 			name := w.segments[rng.IntN(len(w.segments))]
 			disk := w.disk.Clone()
-			b, err := disk.Peek(name)
-			if err != nil {
-				t.Fatal(err)
-			}
+			b := peek(t, disk, name)
 			at := rng.Int64N(int64(len(b)))
 			if rng.IntN(3) == 0 {
 				at = max(0, int64(len(b))-1-rng.Int64N(1200)) // the footer
@@ -148,9 +135,7 @@ func TestLostBlocksAreFound(t *testing.T) {
 				garbage[i] = byte(rng.Uint32())
 			}
 		}
-		if err := disk.Poke(w.segments[len(w.segments)-1], garbage, at); err != nil {
-			t.Fatal(err)
-		}
+		must(t, disk.Poke(w.segments[len(w.segments)-1], garbage, at))
 		if w.check(t, disk, "lost block", at) == 0 {
 			t.Fatalf("lost block at %d: no group is corrupt", at)
 		}
@@ -161,9 +146,7 @@ func TestTruncatedFilesAreDetected(t *testing.T) {
 	w := writeGroups(t, 12, 60)
 	for at := int64(0); at < w.end; at += 8 {
 		disk := w.disk.Clone()
-		if err := disk.Cut(w.segments[0], at); err != nil {
-			t.Fatal(err)
-		}
+		must(t, disk.Cut(w.segments[0], at))
 		if w.check(t, disk, "cut", at) == 0 {
 			t.Fatalf("cut at %d: no group is corrupt", at)
 		}
@@ -172,9 +155,7 @@ func TestTruncatedFilesAreDetected(t *testing.T) {
 	for i, name := range w.segments {
 		for _, keep := range []int64{4096, 5000, 60000} {
 			disk := w.disk.Clone()
-			if err := disk.Cut(name, keep); err != nil {
-				t.Fatal(err)
-			}
+			must(t, disk.Cut(name, keep))
 			if w.check(t, disk, name+": cut", keep) == 0 {
 				t.Fatalf("segment %d cut at %d: no group is corrupt", i, keep)
 			}
@@ -183,9 +164,7 @@ func TestTruncatedFilesAreDetected(t *testing.T) {
 			continue // the loss of the last segment cannot be detected
 		}
 		disk := w.disk.Clone()
-		if err := disk.Remove(name); err != nil {
-			t.Fatal(err)
-		}
+		must(t, disk.Remove(name))
 		if w.check(t, disk, name+": removed", 0) == 0 {
 			t.Fatalf("segment %d removed: no group is corrupt", i)
 		}
@@ -195,10 +174,7 @@ func TestTruncatedFilesAreDetected(t *testing.T) {
 func TestCorruptGroupDoesNotAffectOthers(t *testing.T) {
 	w := writeGroups(t, 12, 60)
 	name := w.segments[0]
-	b, err := w.disk.Peek(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := peek(t, w.disk, name)
 	at := int64(strings.Index(string(b), string(content(3, 5, 1, 60)))) + 30
 	flip(t, w.disk, name, at, 3)
 	for boot := range 3 { // every start detects the corruption again
@@ -223,9 +199,7 @@ func TestCorruptGroupDoesNotAffectOthers(t *testing.T) {
 		l.mustEnd(t)
 	}
 	l := start(t, w.disk, dir, small)
-	if err := l.DropGroup(3); err != nil {
-		t.Fatal(err)
-	}
+	must(t, l.DropGroup(3))
 	again := entries(3, 1, 20, 9, 100)
 	store(t, l.Log, 3, again)
 	l.mustEnd(t)
@@ -240,10 +214,7 @@ func TestCorruptGroupDoesNotAffectOthers(t *testing.T) {
 
 func TestCorruptionFoundWhileReadingIsReported(t *testing.T) {
 	w := writeGroups(t, 150, 700)
-	b, err := w.disk.Peek(w.segments[0])
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := peek(t, w.disk, w.segments[0])
 	at := int64(strings.Index(string(b), string(content(2, 9, 1, 700)))) + 500
 	flip(t, w.disk, w.segments[0], at, 0)
 	var reported []uint64
@@ -274,14 +245,9 @@ func TestCorruptionFoundWhileReadingIsReported(t *testing.T) {
 // An unreadable sector counts as corruption, and only of the entry that it belongs to.
 func TestUnreadableSectorIsCorruption(t *testing.T) {
 	w := writeGroups(t, 150, 700)
-	b, err := w.disk.Peek(w.segments[0])
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := peek(t, w.disk, w.segments[0])
 	body := int64(strings.Index(string(b), string(content(2, 9, 1, 700))))
-	if err := w.disk.Spoil(w.segments[0], body+600-(body+600)%512); err != nil {
-		t.Fatal(err)
-	}
+	must(t, w.disk.Spoil(w.segments[0], body+600-(body+600)%512))
 	var reported []uint64
 	cfg := small
 	cfg.OnCorrupt = func(group uint64, err error) { reported = append(reported, group) }
@@ -306,14 +272,9 @@ func TestUnreadableSectorIsCorruption(t *testing.T) {
 
 func TestNewerFormatIsRefused(t *testing.T) {
 	w := writeGroups(t, 3, 60)
-	b, err := w.disk.Peek(w.segments[0])
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := peek(t, w.disk, w.segments[0])
 	newer := log.NewerHeader(b[:4096])
-	if err := w.disk.Poke(w.segments[0], newer, 0); err != nil {
-		t.Fatal(err)
-	}
+	must(t, w.disk.Poke(w.segments[0], newer, 0))
 	if _, err := log.Open(w.disk, dir, small); !errors.Is(err, log.ErrNewer) {
 		t.Fatalf("open: %v", err)
 	}
@@ -327,24 +288,19 @@ func TestTornTailIsWiped(t *testing.T) {
 	store(t, l.Log, 1, entries(1, 3, 6, 1, 1000)) // one write
 	l.mustEnd(t)
 	name := dir + "/0000000000000001.seg"
-	b, err := disk.Peek(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := peek(t, disk, name)
 	third := int64(strings.Index(string(b), string(content(1, 3, 1, 1000)))) - 56
 	sixth := int64(strings.Index(string(b), string(content(1, 6, 1, 1000))))
 	// Only the fourth and fifth entries of that write reached the disk, and no mark record follows.
 	for at, n := range map[int64]int64{third: 512, sixth: int64(len(b)) - sixth} {
-		if err := disk.Poke(name, make([]byte, n), at); err != nil {
-			t.Fatal(err)
-		}
+		must(t, disk.Poke(name, make([]byte, n), at))
 	}
 	r := open(t, disk, dir, small)
 	wantLog(t, r, 1, entries(1, 1, 2, 1, 1000))
 	if len(r.Corrupt()) > 0 {
 		t.Fatalf("a torn tail was reported as corruption: %v", r.Corrupt())
 	}
-	if b, err = disk.Peek(name); err != nil || strings.Trim(string(b[third:]), "\x00") != "" {
+	if b, err := disk.Peek(name); err != nil || strings.Trim(string(b[third:]), "\x00") != "" {
 		t.Fatalf("the torn tail is still there: %v", err)
 	}
 	r.Close()
@@ -365,10 +321,7 @@ func TestCorruptionAtTheEndOfASegmentThatIsNotYetSealed(t *testing.T) {
 		name := dir + "/0000000000000001.seg"
 		for _, at := range []int{10, 500, 1000} {
 			disk := disk.Clone() // before the preallocator seals the segment
-			b, err := disk.Peek(name)
-			if err != nil {
-				t.Fatal(err)
-			}
+			b := peek(t, disk, name)
 			record := strings.Index(string(b), string(content((last-1)%2+1, last/2, 1, 1000))) - 56
 			if record < 0 {
 				t.Fatal("the last record is not where it should be")

@@ -129,9 +129,7 @@ func TestTheLogWaitsForADescriptor(t *testing.T) {
 				want := entries(1, 1, 200, 1, 1000)
 				store(t, l.Log, 1, want[:100]) // more than a segment
 				l.Group(1).SetLive(&liveSet{})
-				if err := l.Group(1).DeleteRange(1, 60); err != nil { // make the first segment eligible for compaction
-					t.Fatal(err)
-				}
+				must(t, l.Group(1).DeleteRange(1, 60)) // make the first segment eligible for compaction
 				disk.FailOpens(none)
 				stored := make(chan error, 1)
 				go func() {

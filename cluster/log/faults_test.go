@@ -148,9 +148,7 @@ func TestFullDiskAfterAConflictStopsTheLog(t *testing.T) {
 		store(t, l.Log, 1, entries(1, 1, 50, 1, 1000))
 		synctest.Wait()
 		disk.Limit(1)
-		if err := l.Group(1).DeleteRange(40, 50); err != nil {
-			t.Fatal(err)
-		}
+		must(t, l.Group(1).DeleteRange(40, 50))
 		if err := l.Group(1).StoreLogs(entries(1, 40, 240, 2, 1000)); !errors.Is(err, log.ErrNoSpace) {
 			t.Errorf("store: %v", err)
 		}
@@ -171,9 +169,7 @@ func TestFullDiskAfterASnapshotRefusesAndRecovers(t *testing.T) {
 			store(t, l.Log, 1, entries(1, 1, 50, 1, 1000))
 			synctest.Wait()
 			disk.Limit(1)
-			if err := l.Group(1).DeleteRange(1, 50); err != nil {
-				t.Fatal(err)
-			}
+			must(t, l.Group(1).DeleteRange(1, 50))
 			for range 2 {
 				if err := l.Group(1).StoreLogs(entries(1, first, first+200, 2, 1000)); !errors.Is(err, log.ErrNoSpace) {
 					t.Errorf("store: %v", err)
@@ -201,9 +197,7 @@ func TestFullDiskAfterAConflictWithTheFirstEntryStopsTheLog(t *testing.T) {
 		store(t, l.Log, 1, entries(1, 1, 50, 1, 1000))
 		synctest.Wait()
 		disk.Limit(1)
-		if err := l.Group(1).DeleteRange(1, 50); err != nil {
-			t.Fatal(err)
-		}
+		must(t, l.Group(1).DeleteRange(1, 50))
 		if err := l.Group(1).StoreLogs(entries(1, 1, 240, 2, 1000)); !errors.Is(err, log.ErrNoSpace) {
 			t.Errorf("store: %v", err)
 		}
@@ -277,12 +271,8 @@ func TestRaftRunsOnTheLog(t *testing.T) {
 					t.Fatalf("start %d: %v", boot, err)
 				}
 			}
-			if err := r.Snapshot().Error(); err != nil {
-				t.Fatal(err)
-			}
-			if err := r.Shutdown().Error(); err != nil {
-				t.Fatal(err)
-			}
+			must(t, r.Snapshot().Error())
+			must(t, r.Shutdown().Error())
 			l.mustEnd(t)
 			l = start(t, disk, dir, small)
 		}
@@ -294,9 +284,7 @@ func TestRunEndsWithItsContext(t *testing.T) {
 	l := open(t, memfs.New(1), dir, small)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := l.Run(ctx); err != nil {
-		t.Fatal(err)
-	}
+	must(t, l.Run(ctx))
 	if err := l.Group(1).StoreLogs(entries(1, 1, 1, 1, 1)); !errors.Is(err, log.ErrStopped) {
 		t.Fatalf("store: %v", err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
 const dir = "data/log"
@@ -149,10 +150,23 @@ func churn(t testing.TB, l *log.Log, count uint64) {
 	for i := range count {
 		store(t, l, 1, entries(1, i+1, i+1, 1, 1000))
 		if i%50 == 49 {
-			if err := l.Group(1).DeleteRange(1, i-9); err != nil {
-				t.Fatal(err)
-			}
+			must(t, l.Group(1).DeleteRange(1, i-9))
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// peek returns the content of a file.
+func peek(t testing.TB, disk *memfs.FS, name string) []byte {
+	t.Helper()
+	b, err := disk.Peek(name)
+	must(t, err)
+	return b
 }

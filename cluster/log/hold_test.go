@@ -35,9 +35,7 @@ func TestAHoldKeepsSettledEntriesUntilItIsReleased(t *testing.T) {
 		h := g.Hold()
 		h.Limit(300)
 		g.SetLive(newLiveSet())
-		if err := g.DeleteRange(1, 999); err != nil {
-			t.Fatal(err)
-		}
+		must(t, g.DeleteRange(1, 999))
 		time.Sleep(time.Minute)
 
 		held, before := es[:300], l.Stats()
@@ -70,9 +68,7 @@ func TestAHoldStopsACompactionThatHasBegun(t *testing.T) {
 			l, _, es := filled(t, memfs.New(1), small, 300)
 			defer l.mustEnd(t)
 			g, holds, queries := l.Group(1), make(chan *log.Hold, 1), 0
-			if err := g.DeleteRange(1, 299); err != nil {
-				t.Fatal(err)
-			}
+			must(t, g.DeleteRange(1, 299))
 			g.SetLive(liveFunc(func() {
 				if queries++; queries == query {
 					holds <- g.Hold()

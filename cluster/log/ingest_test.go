@@ -20,9 +20,7 @@ func ingest(t testing.TB, g *log.Group, es ...*raft.Log) {
 			t.Fatalf("adopt %d: %v", e.Index, err)
 		}
 	}
-	if err := g.SyncAdopted(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, g.SyncAdopted())
 }
 
 func wantBody(t testing.TB, g *log.Group, e *raft.Log) {
@@ -77,9 +75,7 @@ func TestIngestedBodiesActAsReleasedEntries(t *testing.T) {
 			live.set(e.Index)
 		}
 		bodies = bodies[len(bodies)-1:]
-		if err := l.Group(1).DeleteRange(500, 510); err != nil {
-			t.Fatal(err)
-		}
+		must(t, l.Group(1).DeleteRange(500, 510))
 		time.Sleep(time.Minute)
 		if st := l.Stats(); st.Reclaimed == 0 {
 			t.Fatal("nothing was compacted")
@@ -93,9 +89,7 @@ func TestIngestedBodiesActAsReleasedEntries(t *testing.T) {
 			l.mustEnd(t)
 			l = start(t, disk, dir, cfg)
 		}
-		if err := l.DropGroup(1); err != nil {
-			t.Fatal(err)
-		}
+		must(t, l.DropGroup(1))
 		if _, _, err := l.Group(1).Body(bodies[0].Index); !errors.Is(err, raft.ErrLogNotFound) {
 			t.Fatalf("body after drop: %v", err)
 		}
@@ -122,9 +116,7 @@ func TestIngestedBodyOverridesAnUncommittedEntry(t *testing.T) {
 		l.mustEnd(t)
 		l = start(t, disk, dir, small)
 	}
-	if err := l.Group(1).DeleteRange(1, 100); err != nil { // Raft has restored the snapshot at 95
-		t.Fatal(err)
-	}
+	must(t, l.Group(1).DeleteRange(1, 100)) // Raft has restored the snapshot at 95
 	more := entries(1, 96, 110, 3, 100)
 	store(t, l.Log, 1, more)
 	for range 2 {
@@ -162,9 +154,7 @@ func TestIngestedBodiesStayUntilRaftAppendsAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := start(t, memfs.New(1), dir, small)
 		store(t, l.Log, 1, entries(1, 1, 100, 2, 100))
-		if err := l.Group(1).DeleteRange(1, 100); err != nil {
-			t.Fatal(err)
-		}
+		must(t, l.Group(1).DeleteRange(1, 100))
 		live := newLiveSet()
 		l.Group(1).SetLive(live)
 		l.Group(2).SetLive(live)
@@ -174,9 +164,7 @@ func TestIngestedBodiesStayUntilRaftAppendsAgain(t *testing.T) {
 			for i := range uint64(300) {
 				store(t, l.Log, 2, entries(2, first+i, first+i, 1, 1000))
 			}
-			if err := l.Group(2).DeleteRange(1, first+298); err != nil {
-				t.Fatal(err)
-			}
+			must(t, l.Group(2).DeleteRange(1, first+298))
 			time.Sleep(time.Minute)
 		}
 		churn(1)

@@ -25,9 +25,7 @@ func compacted(t *testing.T) *memfs.FS {
 			live.set(e.Index)
 		}
 	}
-	if err := l.Group(1).DeleteRange(1, 300); err != nil {
-		t.Fatal(err)
-	}
+	must(t, l.Group(1).DeleteRange(1, 300))
 	ingest(t, l.Group(2), entries(2, 5, 9, 1, 50)...)
 	l.Group(1).SetLive(live)
 	time.Sleep(time.Minute)
@@ -89,9 +87,7 @@ func TestInspectFindsCorruption(t *testing.T) {
 				t.Fatalf("%s: %v, %+v", name, err, r)
 			}
 			gone := disk.Clone()
-			if err := gone.Remove(dir + "/" + name); err != nil {
-				t.Fatal(err)
-			}
+			must(t, gone.Remove(dir+"/"+name))
 			r, err = log.Inspect(gone, dir, false)
 			if name != names[len(names)-1] && (err != nil || len(r.Damage) == 0) && !strings.HasPrefix(names[len(names)-2], name) {
 				t.Fatalf("%s removed: %v, %+v", name, err, r)
@@ -122,9 +118,7 @@ func TestInspectWritesNothing(t *testing.T) {
 		return all
 	}
 	before := sizes()
-	if err := os.Chmod(folder, 0o500); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Chmod(folder, 0o500))
 	defer os.Chmod(folder, 0o700)
 	r, err := log.Inspect(log.ReadOnlyFS(), folder, true)
 	if err != nil || len(r.Damage) > 0 || len(r.Groups) != 1 || r.Groups[0].Last != 100 {

@@ -106,9 +106,7 @@ func TestRangesAreDeleted(t *testing.T) {
 		}
 	}
 	check(d)
-	if err := l.DropGroup(7); err != nil {
-		t.Fatal(err)
-	}
+	must(t, l.DropGroup(7))
 	check(nil)
 	if g := l.Groups(); len(g) > 0 {
 		t.Fatalf("groups %v after drop", g)
@@ -247,9 +245,7 @@ func TestCacheDropsTruncatedEntries(t *testing.T) {
 	l := start(t, memfs.New(1), dir, small)
 	for i := range uint64(200) {
 		store(t, l.Log, 1, entries(1, 1, 100, i, 10))
-		if err := l.Group(1).DeleteRange(1, 100); err != nil {
-			t.Fatal(err)
-		}
+		must(t, l.Group(1).DeleteRange(1, 100))
 	}
 	last := entries(1, 1, 50, 200, 10)
 	store(t, l.Log, 1, last)

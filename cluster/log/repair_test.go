@@ -40,9 +40,7 @@ func TestAFlippedBitCostsAtMostOneRecord(t *testing.T) {
 				if record.Restore(make([]byte, len(body))) != log.ErrCopyDiffers || record.Replace(nil) != log.ErrCopyDiffers {
 					t.Fatal("an entry that Raft needs was overwritten with other content")
 				}
-				if err := record.Restore(body); err != nil {
-					t.Fatal(err)
-				}
+				must(t, record.Restore(body))
 			}
 			wantLog(t, l, id, want)
 		}

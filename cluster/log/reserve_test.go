@@ -13,16 +13,10 @@ import (
 // Reserve allocates blocks for the sparse parts of a file and preserves its content.
 func TestReserveGivesAFileItsBlocks(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "db")
-	if err := os.WriteFile(name, []byte("what was there"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Truncate(name, 3<<20); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(name, []byte("what was there"), 0o600))
+	must(t, os.Truncate(name, 3<<20))
 	for _, want := range []int64{3 << 20, 4 << 20} {
-		if err := log.Reserve(name, max(want, 2<<20)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, log.Reserve(name, max(want, 2<<20)))
 		info, err := os.Stat(name)
 		if err != nil {
 			t.Fatal(err)

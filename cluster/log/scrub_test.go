@@ -29,10 +29,7 @@ func TestScrubberFindsCorruptionInUnreadEntries(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := writeGroups(t, 150, 700)
-				b, err := w.disk.Peek(w.segments[0])
-				if err != nil {
-					t.Fatal(err)
-				}
+				b := peek(t, w.disk, w.segments[0])
 				at := int64(strings.Index(string(b), string(content(2, 9, 1, 700)))) + 500
 				cfg := small
 				cfg.ScrubBytes, cfg.ReclaimBytes = tc.rate, 1<<20
@@ -46,9 +43,7 @@ func TestScrubberFindsCorruptionInUnreadEntries(t *testing.T) {
 						live.set(i+1, 0)
 					}
 				}
-				if err := l.Group(2).DeleteRange(1, 140); err != nil {
-					t.Fatal(err)
-				}
+				must(t, l.Group(2).DeleteRange(1, 140))
 				l.Group(2).SetLive(live)
 				flip(t, w.disk, w.segments[0], at, 0)
 				time.Sleep(5 * time.Minute)

@@ -61,9 +61,7 @@ func TestRemovedFilesAreFreedInSteps(t *testing.T) {
 		for i := range uint64(600) {
 			store(t, l.Log, 1, entries(1, i+1, i+1, 1, 1000))
 		}
-		if err := l.Group(1).DeleteRange(1, 590); err != nil {
-			t.Fatal(err)
-		}
+		must(t, l.Group(1).DeleteRange(1, 590))
 		time.Sleep(time.Minute)
 		disk.mu.Lock()
 		if len(disk.left) < 5 || slices.Max(disk.left) > small.SegmentBytes/16 {

@@ -21,10 +21,7 @@ const tailName = dir + "/0000000000000001.seg"
 // placeOf returns the offset of an entry's body in the first segment.
 func placeOf(t *testing.T, disk *memfs.FS, e *raft.Log, group uint64, size int) int64 {
 	t.Helper()
-	b, err := disk.Peek(tailName)
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := peek(t, disk, tailName)
 	at := strings.Index(string(b), string(content(group, e.Index, e.Term, size)))
 	if at < 0 {
 		t.Fatalf("group %d entry %d is not in the first segment", group, e.Index)
@@ -34,9 +31,7 @@ func placeOf(t *testing.T, disk *memfs.FS, e *raft.Log, group uint64, size int) 
 
 func spoil(t *testing.T, disk *memfs.FS, at int64) {
 	t.Helper()
-	if err := disk.Spoil(tailName, at); err != nil {
-		t.Fatal(err)
-	}
+	must(t, disk.Spoil(tailName, at))
 }
 
 // An unreadable sector inside one entry of the active segment marks only that entry's group corrupt. It does so at
@@ -57,9 +52,7 @@ func TestUnreadableSectorInTheTailAffectsOnlyItsGroup(t *testing.T) {
 			body := placeOf(t, disk, entry(2, 1, 1, 0), 2, 16<<10)
 			spoil(t, disk, body+6<<10)
 			if strings.Contains(name, "without a mark") {
-				if err := disk.Poke(tailName, make([]byte, 56), body+16<<10); err != nil { // erase the mark record
-					t.Fatal(err)
-				}
+				must(t, disk.Poke(tailName, make([]byte, 56), body+16<<10)) // erase the mark record
 			}
 			for boot := range 3 {
 				l = start(t, disk, dir, small)
@@ -73,9 +66,7 @@ func TestUnreadableSectorInTheTailAffectsOnlyItsGroup(t *testing.T) {
 				l.mustEnd(t)
 			}
 			l = start(t, disk, dir, small)
-			if err := l.DropGroup(2); err != nil {
-				t.Fatal(err)
-			}
+			must(t, l.DropGroup(2))
 			store(t, l.Log, 2, entries(2, 1, 3, 2, 100))
 			l.mustEnd(t)
 			l = start(t, disk, dir, small)
@@ -110,9 +101,7 @@ func TestUnreadableTailSectorCausesNoSilentLoss(t *testing.T) {
 		for _, first := range []uint64{1, 500} { // resynchronized from the first entry, or from a snapshot
 			l := start(t, disk, dir, small)
 			for g := range w.want {
-				if err := l.DropGroup(g); err != nil {
-					t.Fatal(err)
-				}
+				must(t, l.DropGroup(g))
 				store(t, l.Log, g, entries(g, first, first+20, 9, 100))
 			}
 			l.mustEnd(t)
@@ -154,23 +143,15 @@ func TestUnreadableSectorAfterACrashCausesNoSilentLoss(t *testing.T) {
 		}
 		name := ""
 		for _, n := range names {
-			b, err := crashed.Peek(dir + "/" + n)
-			if err != nil {
-				t.Fatal(err)
-			}
+			b := peek(t, crashed, dir+"/"+n)
 			if strings.HasSuffix(n, ".seg") && len(b) > 4096 && strings.Trim(string(b[4096:]), "\x00") != "" {
 				name = dir + "/" + n
 			}
 		}
-		b, err := crashed.Peek(name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		b := peek(t, crashed, name)
 		end := int64(len(strings.TrimRight(string(b), "\x00")))
 		at := max(4096, end-rng.Int64N(12<<10)+6<<10)
-		if err := crashed.Spoil(name, at); err != nil {
-			t.Fatal(err)
-		}
+		must(t, crashed.Spoil(name, at))
 		for range 2 {
 			l = start(t, crashed, dir, small)
 			for g, last := range acked {
@@ -204,9 +185,7 @@ func TestUnreadableSectorMayHaveHeldAllOfAGroup(t *testing.T) {
 	l := start(t, disk, dir, small)
 	store(t, l.Log, 1, entries(1, 1, 5, 1, 100))
 	store(t, l.Log, 2, entries(2, 1, 5, 1, 8<<10))
-	if err := l.DropGroup(1); err != nil {
-		t.Fatal(err)
-	}
+	must(t, l.DropGroup(1))
 	store(t, l.Log, 2, entries(2, 6, 6, 1, 8<<10))
 	store(t, l.Log, 1, entries(1, 1, 1, 2, 100))
 	at := placeOf(t, disk, entry(1, 1, 2, 0), 1, 100)
@@ -230,9 +209,7 @@ func TestGroupThatStartedAfterTheCorruptionIsIntact(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
 	store(t, l.Log, 1, entries(1, 1, 5, 1, 100))
-	if err := l.DropGroup(1); err != nil {
-		t.Fatal(err)
-	}
+	must(t, l.DropGroup(1))
 	store(t, l.Log, 2, entries(2, 1, 1, 1, 8<<10))
 	store(t, l.Log, 2, entries(2, 2, 9, 1, 100))
 	store(t, l.Log, 2, entries(2, 10, 10, 1, 8<<10))
@@ -261,9 +238,7 @@ func TestUnreadableSectorInUnwrittenSpaceIsHarmless(t *testing.T) {
 			want := entries(1, 1, 5, 1, 100)
 			store(t, l.Log, 1, want)
 			l.mustEnd(t)
-			if err := disk.Spoil(place.name, place.at); err != nil {
-				t.Fatal(err)
-			}
+			must(t, disk.Spoil(place.name, place.at))
 			for boot := range uint64(3) {
 				l = start(t, disk, dir, small)
 				if c := l.Corrupt(); len(c) > 0 || l.Damaged() != nil {
@@ -285,12 +260,8 @@ func TestZeroedHeaderIsCorruption(t *testing.T) {
 	l := start(t, disk, dir, small)
 	store(t, l.Log, 1, entries(1, 1, 50, 1, 1000))
 	l.mustEnd(t)
-	if err := disk.Remove(dir + "/0000000000000002.seg"); err != nil {
-		t.Fatal(err)
-	}
-	if err := disk.Poke(tailName, make([]byte, 8<<10), 0); err != nil {
-		t.Fatal(err)
-	}
+	must(t, disk.Remove(dir+"/0000000000000002.seg"))
+	must(t, disk.Poke(tailName, make([]byte, 8<<10), 0))
 	l = start(t, disk, dir, small)
 	if l.Damaged() == nil {
 		t.Error("the loss of 50 entries was not detected")
@@ -324,9 +295,7 @@ func TestUnreadableSectorInStaleDataOfAReusedFileIsHarmless(t *testing.T) {
 				if b, err := disk.Peek(name); err != nil || len(bytes.Trim(b[c.at:], "\x00")) == 0 {
 					t.Fatalf("%s has nothing at %d: %v", name, c.at, err)
 				}
-				if err := disk.Spoil(name, c.at); err != nil {
-					t.Fatal(err)
-				}
+				must(t, disk.Spoil(name, c.at))
 				for range 3 {
 					l = start(t, disk, dir, small)
 					if c := l.Corrupt(); len(c) > 0 || l.Damaged() != nil {
@@ -348,9 +317,7 @@ func TestReleaseDoesNotHideALostSegment(t *testing.T) {
 	for i := range uint64(3) {
 		store(t, l.Log, 2, entries(2, i+1, i+1, 1, 30<<10))
 	}
-	if err := l.Group(1).DeleteRange(1, 1); err != nil {
-		t.Fatal(err)
-	}
+	must(t, l.Group(1).DeleteRange(1, 1))
 	l.mustEnd(t)
 	spoil(t, disk, 0)
 	l = start(t, disk, dir, small)
@@ -376,9 +343,7 @@ func TestCorruptSegmentIsEventuallyRemoved(t *testing.T) {
 				l := start(t, w.disk, dir, small)
 				unknown := l.Damaged() != nil
 				for g := range w.want {
-					if err := l.DropGroup(g); err != nil {
-						t.Fatal(err)
-					}
+					must(t, l.DropGroup(g))
 					store(t, l.Log, g, entries(g, 1, 20, 9, 100))
 					l.Group(g).SetLive(newLiveSet())
 				}
@@ -409,10 +374,7 @@ func TestCorruptSegmentIsEventuallyRemoved(t *testing.T) {
 func TestUnreadableSectorBeforeAFooterAffectsOnlyItsGroup(t *testing.T) {
 	const size = 1200 // large enough that a 512-byte sector from its first half touches no neighbor
 	w := writeGroups(t, 150, size)
-	b, err := w.disk.Peek(tailName)
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := peek(t, w.disk, tailName)
 	last := uint64(150)
 	for ; !strings.Contains(string(b), string(content(2, last, 1, size))); last-- {
 	}
@@ -439,9 +401,7 @@ func TestTruncatedLastSegmentIsReportedAsLoss(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(disk.Remove(dir+"/0000000000000002.seg"), f.Truncate(size), f.Sync(), f.Close()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, errors.Join(disk.Remove(dir+"/0000000000000002.seg"), f.Truncate(size), f.Sync(), f.Close()))
 		cut, err := log.Open(disk, dir, small)
 		if err != nil {
 			t.Fatal(err)

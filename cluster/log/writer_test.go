@@ -80,13 +80,8 @@ func TestCorruptionOfTheLastWriteIsDetectedAfterAKill(t *testing.T) {
 
 		killed := disk.Clone()
 		const name = dir + "/0000000000000001.seg"
-		content, err := killed.Peek(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := killed.Poke(name, []byte("X"), int64(bytes.Index(content, last))); err != nil {
-			t.Fatal(err)
-		}
+		content := peek(t, killed, name)
+		must(t, killed.Poke(name, []byte("X"), int64(bytes.Index(content, last))))
 		again := start(t, killed, dir, small)
 		defer again.mustEnd(t)
 		if err := again.Corrupt()[1]; !errors.Is(err, log.ErrCorrupt) {

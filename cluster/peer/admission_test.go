@@ -86,9 +86,7 @@ func TestNameIsFreeOnceItsNodeIsGone(t *testing.T) {
 		network := memconn.New()
 		startNode(t, network, "a@1", 1)
 		b := startNode(t, network, "b@1", 1)
-		if err := call(t, b, "a@1"); err != nil {
-			t.Fatal(err)
-		}
+		must(t, call(t, b, "a@1"))
 		b.stop()
 		time.Sleep(10 * time.Millisecond)
 		wiped := startNode(t, network, "b@2", 1)
@@ -179,9 +177,7 @@ func TestSilentPeerIsDownAfterThreeSeconds(t *testing.T) {
 		a.conns.Watch(func(_ string, up bool) { changes <- change{up, time.Now()} })
 		died := make(chan string, 1)
 		a.conns.WatchDead(func(id string) { died <- id })
-		if err := call(t, a, "b@1"); err != nil {
-			t.Fatal(err)
-		}
+		must(t, call(t, a, "b@1"))
 		if c := <-changes; !c.up {
 			t.Fatal("the link does not come up")
 		}

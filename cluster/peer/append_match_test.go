@@ -89,9 +89,7 @@ func TestEntriesThatWereAppliedNeedNotBeCompared(t *testing.T) {
 				f.take(2, 1, 1, 4, 2, 2, 2)
 				f.fsm.slow = make(chan struct{})
 				close(f.fsm.slow)
-				if err := f.raft.Snapshot().Error(); err != nil {
-					t.Fatal(err)
-				}
+				must(t, f.raft.Snapshot().Error())
 				f.take(2, 4, 2, 4, 2) // entry 5 is never committed
 				if first, err := f.store.FirstIndex(); err != nil || first != 5 {
 					t.Fatalf("the log begins with entry %d, %v", first, err)

@@ -36,9 +36,7 @@ func TestDeposedLeaderStoresNothingInItsSuccessorsTerm(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		members := cluster(t, memconn.New())
 		old := awaitLeader(t, members)
-		if err := old.raft.Barrier(0).Error(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, old.raft.Barrier(0).Error())
 		term, last := old.raft.CurrentTerm()+1, old.raft.LastIndex()
 		heartbeat(t, without(members, old)[0].transport, old.id, term)
 		if got := old.raft.CurrentTerm(); got != term {

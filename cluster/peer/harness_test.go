@@ -271,3 +271,10 @@ func bubble(t *testing.T, f func(t *testing.T)) {
 func otherListener(network *memconn.Network) func() (net.Listener, error) {
 	return func() (net.Listener, error) { return network.Listen("elsewhere:1") }
 }
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -53,17 +53,13 @@ func TestLeasesDoNotOverlapWhenAForcedElectionIsFollowedByATransfer(t *testing.T
 	bubble(t, func(t *testing.T) {
 		f := newFirewall()
 		leader, followers := stableCluster(t, f)
-		if err := leader.raft.Apply([]byte("x"), time.Second).Error(); err != nil { // renews the lease
-			t.Fatal(err)
-		}
+		must(t, leader.raft.Apply([]byte("x"), time.Second).Error()) // renews the lease
 		time.Sleep(time.Millisecond)
 		f.network.Vanish(security.NodeName(leader.id))
 		second, third := followers[0], followers[1]
 		forceElection(t, second)
 		awaitLeader(t, followers)
-		if err := second.raft.LeadershipTransferToServer(raft.ServerID(third.id), raft.ServerAddress(third.id)).Error(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, second.raft.LeadershipTransferToServer(raft.ServerID(third.id), raft.ServerAddress(third.id)).Error())
 		watchLeases(t, time.Second, leader, second, third)
 		if !leased(third) {
 			t.Error("the third leader has no lease after 1 s")
@@ -76,9 +72,7 @@ func TestVoterThatSawAForcedElectionDelaysOrdinaryVotes(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFirewall()
 		leader, followers := stableCluster(t, f)
-		if err := leader.raft.Apply([]byte("x"), time.Second).Error(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, leader.raft.Apply([]byte("x"), time.Second).Error())
 		f.network.Vanish(security.NodeName(leader.id))
 		candidate, voter := followers[0].transport, raft.ServerID(followers[1].id)
 		term := leader.raft.CurrentTerm()
@@ -97,9 +91,7 @@ func TestLeadershipTransferDoesNotDelayTheLease(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		leader, followers := stableCluster(t, newFirewall())
 		target := followers[0]
-		if err := leader.raft.LeadershipTransferToServer(raft.ServerID(target.id), raft.ServerAddress(target.id)).Error(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, leader.raft.LeadershipTransferToServer(raft.ServerID(target.id), raft.ServerAddress(target.id)).Error())
 		await(t, "the new leader's lease", 20*time.Millisecond, func() bool { return leased(target) })
 	})
 }

@@ -57,9 +57,7 @@ func TestOlderSnapshotIsNotInstalled(t *testing.T) {
 		members := cluster(t, memconn.New())
 		leader := awaitLeader(t, members)
 		for range 20 {
-			if err := leader.raft.Apply([]byte("x"), time.Second).Error(); err != nil {
-				t.Fatal(err)
-			}
+			must(t, leader.raft.Apply([]byte("x"), time.Second).Error())
 		}
 		follower := without(members, leader)[0]
 		await(t, "all entries", 10*time.Second, func() bool { return follower.fsm.count() == 20 })
@@ -88,9 +86,7 @@ func TestSnapshotThatWasForgottenIsInstalledAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		members := cluster(t, memconn.New())
 		leader := awaitLeader(t, members)
-		if err := leader.raft.Apply([]byte("x"), time.Second).Error(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, leader.raft.Apply([]byte("x"), time.Second).Error())
 		follower := without(members, leader)[0]
 		await(t, "the entry", 10*time.Second, func() bool { return follower.fsm.count() == 1 })
 		newer := follower.raft.AppliedIndex() + 100

@@ -70,9 +70,7 @@ func TestRelayLimitsItsTunnelsAndFreesThem(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		for range maxTunnels {
-			if err := openTunnel(ctx, t, a, "b@1", "c@1"); err != nil {
-				t.Fatal(err)
-			}
+			must(t, openTunnel(ctx, t, a, "b@1", "c@1"))
 		}
 		if err := openTunnel(ctx, t, a, "b@1", "c@1"); status.Code(err) != codes.ResourceExhausted {
 			t.Errorf("a tunnel beyond the limit: %v", err)

@@ -50,9 +50,7 @@ func TestNodesThatCannotReachEachOtherUseARelay(t *testing.T) {
 					}
 				}
 				entry := bytes.Repeat([]byte("relayed "), 32<<10)
-				if err := leader.raft.Apply(entry, time.Second).Error(); err != nil {
-					t.Fatal(err)
-				}
+				must(t, leader.raft.Apply(entry, time.Second).Error())
 				await(t, "the entry at the cut-off follower", 3*time.Second, func() bool { return cutOff.fsm.count() == 1 })
 				if !bytes.Equal(cutOff.fsm.applied[0], entry) {
 					t.Error("the relayed entry differs")
@@ -112,9 +110,7 @@ func TestAnotherRelayReplacesOneThatFails(t *testing.T) {
 		f.between(proxyDown, a, b)
 		time.Sleep(time.Second)
 		second := startNode(t, f.network, "d@1", 1)
-		if err := call(t, a.node, second.id); err != nil {
-			t.Fatal(err)
-		}
+		must(t, call(t, a.node, second.id))
 		time.Sleep(time.Second)
 		f.network.Vanish(host(first))
 		time.Sleep(3 * time.Second)
@@ -147,9 +143,7 @@ func TestRelayedConnectionIsAuthenticatedEndToEnd(t *testing.T) {
 		startNode(t, f.network, "b@1", 1, withTLS(t))
 		startNode(t, f.network, "c@1", 1, withSecret(t, "c@1", "quite another long secret"))
 		f.rules[[2]string{"a", "c"}] = proxyDown
-		if err := call(t, a, "b@1"); err != nil {
-			t.Fatal(err)
-		}
+		must(t, call(t, a, "b@1"))
 		for range 5 {
 			if err := call(t, a, "c@1"); err == nil {
 				t.Fatal("a node with another secret is reached through the relay")
