@@ -408,7 +408,7 @@ func (d *Definitions) deleteExpired(ctx context.Context, q *topology.Queue) erro
 	return err
 }
 
-// Led tells whether a queue is led by this process, as far as it knows. It calls
+// Led reports whether a queue is led by this process, as far as it knows. It calls
 // nothing that changes definitions.
 func (d *Definitions) Led(id queue.ID) bool {
 	d.mu.Lock()

@@ -54,7 +54,7 @@ func Locate(m Meta, id queue.ID) (t edge.Target, ok bool) {
 	return t, ok
 }
 
-// here says whether q lives in the memory of the process self.
+// here reports whether q lives in the memory of the process self.
 func here(q *topology.Queue, self leader.EdgeID) bool {
 	return q.Group == 0 && q.Home == self.Node && q.HomeEpoch == self.Epoch
 }

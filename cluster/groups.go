@@ -175,7 +175,7 @@ func (g *Groups) known(id string) bool {
 
 func (g *Groups) forgotten(id string) bool { return !g.known(id) }
 
-// same tells whether two lists name the same nodes.
+// same reports whether two lists name the same nodes.
 func same(a, b []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }

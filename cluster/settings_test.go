@@ -22,7 +22,7 @@ func TestTheReconcilerWritesOnlyCurrentSettings(t *testing.T) {
 	defined, stored := top.Settings(declared.Queue), queue.Settings{Name: "q", DeadLetters: true}
 	for name, c := range map[string]struct {
 		meta     Meta
-		revision uint64 // of the group's settings
+		revision uint64 // revision of the group's settings
 		want     queue.Settings
 		err      error
 	}{

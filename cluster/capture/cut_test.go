@@ -21,7 +21,7 @@ type scriptedNode struct {
 	pb.UnimplementedBackupServer
 	olderReplica, olderLeader bool
 	paused                    replies // what the groups hold once proposals are paused
-	failedCuts                int     // of group 1
+	failedCuts                int     // failed cuts of group 1
 }
 
 func (n *scriptedNode) Capture(stream pb.Backup_CaptureServer) error {

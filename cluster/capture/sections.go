@@ -92,7 +92,7 @@ type entryReader struct {
 	payload    func(index uint64) ([]byte, error)
 	messages   queue.MessageReader
 	prefetched map[uint64][]byte // entries, compacted to the messages of the queues that were prefetched
-	index      uint64            // of batch; 0 if there is none
+	index      uint64            // log index of batch; 0 if there is none
 	batch      []byte
 }
 

@@ -50,7 +50,7 @@ type consumeLink struct {
 	close  func()
 	broken chan struct{}
 	once   sync.Once
-	lease  *leader.Lease // of the deliveries that came over this link
+	lease  *leader.Lease // covers the deliveries that came over this link
 	pings  []time.Time   // when the unanswered pings were sent; guarded by the attachment's mu
 }
 

@@ -51,7 +51,7 @@ type Config struct {
 	Locate func(queue.ID) (Target, bool)
 	// Replicas lists the ServerIDs of a group's replicas.
 	Replicas func(group uint64) []string
-	// HomeAlive tells whether a process with transient queues still counts as
+	// HomeAlive reports whether a process with transient queues still counts as
 	// running: false once the meta group has dropped its queues.
 	HomeAlive func(home leader.EdgeID) bool
 	// AnyGroup returns a queue group that can record the decision of a transaction over transient queues only. If it

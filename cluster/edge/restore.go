@@ -71,7 +71,7 @@ type restorer struct {
 
 	ended      error     // what next returned last, if that was an error or io.EOF
 	flights    []*flight // unconfirmed, in order
-	bytes      int       // of flights
+	bytes      int       // total size of flights
 	confirmed  uint64    // number of batches
 	progressed time.Time // when a batch was last read or confirmed
 }

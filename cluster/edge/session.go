@@ -141,7 +141,7 @@ func (s *session) seal() {
 	s.sealed = append(s.sealed, f)
 }
 
-// ready tells whether there is something to send now. The caller holds mu.
+// ready reports whether there is something to send now. The caller holds mu.
 func (s *session) ready() bool {
 	n := len(s.flights)
 	switch {

@@ -46,13 +46,13 @@ type txRig struct {
 	ctx     context.Context
 	running sync.WaitGroup
 	groups  [4]*txGroup
-	peers   *Edge // of the node with the leaders
+	peers   *Edge // the edge of the node with the leaders
 	fault   func(step int) txFault
 
 	mu     sync.Mutex
 	steps  int
 	client *Edge
-	crash  context.CancelFunc // of client
+	crash  context.CancelFunc // stops client
 
 	settleFault txFault // for the next Settle command
 }

@@ -114,7 +114,7 @@ func (g *growth) checkIdle(entries uint64) {
 	}
 }
 
-// grown tells whether anything was applied since the last snapshot.
+// grown reports whether anything was applied since the last snapshot.
 func (g *growth) grown() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

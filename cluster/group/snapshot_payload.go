@@ -196,7 +196,7 @@ func (f *fsm) settledBy() uint64 {
 	return max(f.last, f.awaited.settledBy)
 }
 
-// needs tells whether an entry must have a body here.
+// needs reports whether an entry must have a body here.
 func (f *fsm) needs(index uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

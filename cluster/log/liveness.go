@@ -160,7 +160,7 @@ type survivor struct {
 	seg      *segment
 	ingested bool
 	keepAll  bool     // copied unchanged: Raft needs it, or all its messages are live
-	ordinals []uint32 // of its live messages, unless keepAll is set
+	ordinals []uint32 // identifies its live messages, unless keepAll is set
 }
 
 // catalog returns the locations of a group's entries, including void ones, in a segment that is no longer written to.

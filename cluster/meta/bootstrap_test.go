@@ -213,7 +213,7 @@ func TestPromises(t *testing.T) {
 	check("the end of the attempt does", release(says("a@1", at(3, 2), false)) == "")
 	check("another may have it then", grant("b@1", at(1, 1)))
 	check("so does its return with an empty disk", release(says("b@2", at(1, 0), false)) == "")
-	check("and all begins anew", grant("b@1", at(1, 1)))
+	check("a new promise can be granted", grant("b@1", at(1, 1)))
 	check("a later epoch ends it, too", release(says("b@1", at(2, 0), false)) == "")
 	_, ok = l.try()
 	check("a node without a promise can be a candidate", ok)
@@ -221,5 +221,5 @@ func TestPromises(t *testing.T) {
 	l.stop()
 	check("but after its attempt", grant("a@1", at(8, 8)))
 	check("joins the formed cluster", l.join("x") == nil && l.clusterID() == "x")
-	check("for ever", l.join("y") != nil && !grant("a@1", at(8, 9)))
+	check("joining is permanent", l.join("y") != nil && !grant("a@1", at(8, 9)))
 }

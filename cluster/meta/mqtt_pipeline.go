@@ -40,7 +40,7 @@ type mqttPipeline struct {
 
 	mu      sync.Mutex
 	queue   []mqttRequest
-	bytes   int // of queue
+	bytes   int // total size of queue
 	stopped bool
 }
 

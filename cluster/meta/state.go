@@ -71,8 +71,8 @@ func newState() *state {
 type outcome struct {
 	index    uint64
 	result   topology.Result
-	mqtt     []mqttstate.Outcome // of the commands in an MQTT batch
-	accepted []bool              // of the commands in a batch of broker/workerstate
+	mqtt     []mqttstate.Outcome // one per command in an MQTT batch
+	accepted []bool              // one per command in a batch of broker/workerstate
 	err      error
 }
 

@@ -6,5 +6,5 @@ type ClosedReplica struct {
 	// ReadableIndex and ReadableTerm identify the last entry that a forced recovery from this replica would keep.
 	// They are 0 if it cannot be the recovery source.
 	ReadableIndex, ReadableTerm uint64
-	LastIndex                   uint64 // of its log, readable or not
+	LastIndex                   uint64 // last index of its log, readable or not
 }

@@ -32,7 +32,7 @@ type conn struct {
 	link   *link
 	cancel context.CancelFunc // ends hold and route; nil before Run
 
-	epoch   atomic.Uint64 // of the process that the latest link led to
+	epoch   atomic.Uint64 // epoch of the process that the latest link led to
 	trusted atomic.Bool   // the link has been up since the peer was last reported as a suspect
 
 	reporting sync.Mutex         // orders the reports that the link is up and that the peer is dead
@@ -41,7 +41,7 @@ type conn struct {
 
 	mu         sync.Mutex
 	via        string             // the relay's ServerID, or direct
-	cancelDial context.CancelFunc // of the latest dial
+	cancelDial context.CancelFunc // cancels the latest dial
 	raw        net.Conn           // the most recently dialed connection
 }
 

@@ -10,8 +10,8 @@ import (
 
 // The fields of edge.proto that carry message bodies.
 const (
-	publishBatchField = 2 // of PublishRequest
-	deliveriesField   = 3 // of ConsumeEvent
+	publishBatchField = 2 // field number in PublishRequest
+	deliveriesField   = 3 // field number in ConsumeEvent
 )
 
 // marshalPublish encodes r without copying its batch, which is immutable once it is sealed.

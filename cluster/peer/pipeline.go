@@ -30,7 +30,7 @@ type pipeline struct {
 // streamPosition is where a pipeline's latest request ended.
 type streamPosition struct {
 	leaderTerm  uint64
-	index, term uint64 // of its last entry, or of the entry before it if it had none
+	index, term uint64 // position of its last entry, or of the entry before it if it had none
 }
 
 // appendPart is one request on the wire; the last part of a future completes it.

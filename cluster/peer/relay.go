@@ -15,7 +15,7 @@ import (
 
 const (
 	maxTunnels       = 256      // that a node carries at once; more are refused
-	tunnelChunkBytes = 32 << 10 // of one message
+	tunnelChunkBytes = 32 << 10 // maximum data per message
 )
 
 // errRefusedAtRelay is returned when the target refused the relay's connection.

@@ -31,7 +31,7 @@ type Transport struct {
 	open          atomic.Bool               // Raft has started, so requests for the group are served
 	followed      atomic.Pointer[string]    // the leader that last contacted this replica
 	ineligible    atomic.Bool               // this node refuses leadership transfers
-	recoveryEpoch atomic.Uint64             // of the local replica; see Live
+	recoveryEpoch atomic.Uint64             // the local replica's epoch; see Live
 	lease         lease
 	progress      progress
 	pipelines     pipelines

@@ -169,7 +169,7 @@ type branching struct {
 	steps   int   // left
 
 	trial []int // the node of each group
-	load  []int // of each node in the trial
+	load  []int // load of each node in the trial
 	slots []int // how many more swappable groups each node takes
 }
 

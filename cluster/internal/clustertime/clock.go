@@ -32,7 +32,7 @@ type Clock struct {
 	origin time.Time
 	ready  chan struct{}
 
-	base      atomic.Int64 // of the cluster time; written under mu
+	base      atomic.Int64 // base of the cluster time; written under mu
 	estimated atomic.Bool  // false: the cluster time is this node's wall clock; written under mu
 
 	mu           sync.Mutex
@@ -170,7 +170,7 @@ func (c *Clock) survey() survey {
 
 // Skew is a measurement of the wall clocks. It understates differences by up to the round-trip time.
 type Skew struct {
-	Offset time.Duration            // of this node's wall clock from the cluster time; positive: ahead
+	Offset time.Duration            // this node's wall clock minus the cluster time
 	Peers  map[string]time.Duration // the same for the peers that report their clocks
 	Spread time.Duration            // between the earliest and the latest of these clocks
 }

@@ -10,7 +10,7 @@ import (
 type survey struct {
 	own        int64
 	bases      []int64 // sorted; includes own
-	majority   int     // of all members
+	majority   int     // size of a majority of all members
 	olderPeers int     // connected, but running a release that does not report its clock
 }
 

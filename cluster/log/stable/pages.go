@@ -142,7 +142,7 @@ func (t *pageTree) checkElements(id uint64, page, from, to []byte, depth int) er
 type element struct {
 	key    []byte
 	branch bool
-	child  uint64 // of a branch
+	child  uint64 // child page, for a branch element
 	bucket []byte // the value, if it is a nested bucket
 }
 

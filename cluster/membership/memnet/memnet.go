@@ -99,7 +99,7 @@ func (n *Network) Heal() {
 	clear(n.cut)
 }
 
-// passes says whether host from reaches host to.
+// passes reports whether host from reaches host to.
 func (n *Network) passes(from, to netip.Addr) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

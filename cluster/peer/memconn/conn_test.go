@@ -108,7 +108,7 @@ func TestVanishedHostIsSilent(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if _, err := n.Dialer("a")(ctx, "b:1"); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("Dial of a vanished host = %v, want to wait for ever", err)
+			t.Errorf("Dial of a vanished host = %v, want to wait forever", err)
 		}
 		n.Return("b")
 		near.SetReadDeadline(time.Time{})

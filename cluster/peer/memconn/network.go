@@ -69,7 +69,7 @@ func (n *Network) path(from, to string) *path {
 	return p
 }
 
-// open says whether bytes travel from one host to the other now.
+// open reports whether bytes travel from one host to the other now.
 func (n *Network) open(from, to string) bool {
 	return !n.path(from, to).cut && !n.gone[from] && !n.gone[to]
 }
