@@ -83,7 +83,7 @@ func placementProblem(m *Meta, groups int, names ...string) string {
 	return ""
 }
 
-// awaitPlacement waits until all the named nodes see a correct placement.
+// awaitPlacement waits until every running node sees the groups spread evenly over the named nodes.
 func (c *simCluster) awaitPlacement(t *testing.T, groups int, names ...string) {
 	t.Helper()
 	why := "no leader"
