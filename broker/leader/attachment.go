@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -48,9 +49,7 @@ func (e *Engine) Attach(edge EdgeID, out Outlet) (*Attachment, error) {
 		if at.before == nil {
 			at.before = old.subs
 		} else {
-			for id, s := range old.subs {
-				at.before[id] = s
-			}
+			maps.Copy(at.before, old.subs)
 		}
 	})
 	if !ok {

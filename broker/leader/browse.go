@@ -104,34 +104,21 @@ func (e *Engine) settledMeanwhile(id queue.ID, m *Browsed, dead bool) (gone bool
 
 // browsePage lists the next messages, without their bodies.
 func (e *Engine) browsePage(ctx context.Context, id queue.ID, b *Browse) ([]Browsed, error) {
-	pages := make(chan []Browsed, 1)
-	r := e.call(ctx, func(done func(reply)) {
-		e.afterTakeover(func() {
-			q := e.runtimeOf(id)
-			if q == nil {
-				done(reply{err: ErrNoQueue})
-				return
+	return callQueue(ctx, e, id, func(q *queueRuntime, done func([]Browsed, error)) {
+		q.upToDate()
+		var page []Browsed
+		e.store.With(id, func(sq *queue.Queue) {
+			switch {
+			case b.Letters:
+				page = browseDeadLetters(sq, b.After)
+			case b.Held:
+				page = q.browseUnacked(sq, b.After)
+			default:
+				page = q.browse(sq, b.After)
 			}
-			q.upToDate()
-			e.cfg.Log.Locked(func(s *queue.State) {
-				switch sq := s.Queue(id); {
-				case sq == nil:
-					pages <- nil
-				case b.Letters:
-					pages <- browseDeadLetters(sq, b.After)
-				case b.Held:
-					pages <- q.browseUnacked(sq, b.After)
-				default:
-					pages <- q.browse(sq, b.After)
-				}
-			})
-			done(reply{})
 		})
+		done(page, nil)
 	})
-	if r.err != nil {
-		return nil, r.err
-	}
-	return <-pages, nil
 }
 
 func browseDeadLetters(sq *queue.Queue, after uint64) (page []Browsed) {

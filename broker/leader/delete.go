@@ -24,7 +24,7 @@ func (l *lifecycle) draining() bool { return !l.drainDeadline.IsZero() }
 // Seal starts the deletion of a queue. If the ifUnused and ifEmpty conditions hold, the queue rejects further
 // publishes. Seal returns the number of ready messages. The caller then deletes the definition and calls Forget.
 func (e *Engine) Seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool) (uint64, error) {
-	r := e.call(ctx, func(done func(reply)) {
+	ready, err := call(ctx, e, func(done func(uint64, error)) {
 		seal := func() { e.afterDeliveries(id, func() { e.seal(ctx, id, ifUnused, ifEmpty, done) }) }
 		switch {
 		case ifEmpty:
@@ -35,33 +35,30 @@ func (e *Engine) Seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool) 
 			seal()
 		}
 	})
-	switch {
-	case r.err != nil:
-		return 0, r.err
-	case ifEmpty && r.answer.Count > 0:
+	if ifEmpty && ready > 0 {
 		return 0, ErrNotEmpty
 	}
-	return r.answer.Count, nil
+	return ready, err
 }
 
 // deletionTimeout is longer than it takes to delete the definition of a sealed queue. If the deletion fails, the
 // queue remains usable after this time.
 const deletionTimeout = 2 * time.Second
 
-func (e *Engine) seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool, done func(reply)) {
+func (e *Engine) seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool, done func(uint64, error)) {
 	q := e.runtimeOf(id)
 	if q != nil {
 		q.upToDate()
 	}
 	switch {
 	case q == nil:
-		done(reply{err: ErrNoQueue})
+		done(0, ErrNoQueue)
 		return
 	case ifUnused && q.dispatch.Consumers() > 0:
-		done(reply{err: ErrInUse})
+		done(0, ErrInUse)
 		return
 	case ifEmpty && (q.msgs.ReadyCount() > 0 || q.forwarding()):
-		done(reply{err: ErrNotEmpty})
+		done(0, ErrNotEmpty)
 		return
 	}
 	q.sealing = ifUnused // refuse new consumers until the commit
@@ -75,20 +72,20 @@ func (e *Engine) seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool, 
 		if ctx.Err() != nil || (ifEmpty && a.Count > 0) { // the deletion will not proceed
 			q.deletingUntil = time.Time{}
 		}
-		done(reply{answer: a})
+		done(a.Count, nil)
 	})
 }
 
 // Unseal makes a sealed queue accept publishes again.
 func (e *Engine) Unseal(ctx context.Context, id queue.ID) error {
-	return e.call(ctx, func(done func(reply)) {
-		e.control.Submit(queue.Unseal{Queue: id}, func(a queue.Answer) {
+	return e.exec(ctx, func(done func()) {
+		e.control.Submit(queue.Unseal{Queue: id}, func(queue.Answer) {
 			if q := e.queues[id]; q != nil {
 				q.deletingUntil = time.Time{}
 			}
-			done(reply{answer: a})
+			done()
 		})
-	}).err
+	})
 }
 
 // A delete with if-empty waits this long for dead letters to reach their targets. A client that has just rejected a
@@ -125,13 +122,13 @@ const drainTimeout = 30 * time.Second
 // canceled at once, and it is removed when those messages have reached their targets or after drainTimeout. Forget
 // does not wait for that.
 func (e *Engine) Forget(ctx context.Context, id queue.ID) error {
-	return e.call(ctx, func(done func(reply)) {
+	return e.exec(ctx, func(done func()) {
 		if e.beginDrain(id) {
-			done(reply{})
+			done()
 			return
 		}
-		e.control.Submit(queue.Forget{Queue: id}, func(a queue.Answer) { done(reply{answer: a}) })
-	}).err
+		e.control.Submit(queue.Forget{Queue: id}, func(queue.Answer) { done() })
+	})
 }
 
 // beginDrain starts waiting for the dead-lettered messages of a deleted queue. It returns false if the queue has

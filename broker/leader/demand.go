@@ -16,7 +16,7 @@ const DemandWait = 5 * time.Second
 // demandWatch is a pending call of AwaitDemand.
 type demandWatch struct {
 	known   bool
-	done    func(reply)
+	done    func(bool, error)
 	timeout loop.Timer
 }
 
@@ -26,16 +26,11 @@ type demandWatch struct {
 //
 // It returns as soon as the result differs from known, and otherwise after DemandWait. It does not count as use of the queue.
 func (e *Engine) AwaitDemand(ctx context.Context, id queue.ID, known bool) (bool, error) {
-	r := e.call(ctx, func(done func(reply)) { e.afterTakeover(func() { e.watchDemand(id, known, done) }) })
-	return r.demand, r.err
+	return callQueue(ctx, e, id, func(q *queueRuntime, done func(bool, error)) { e.watchDemand(q, known, done) })
 }
 
-func (e *Engine) watchDemand(id queue.ID, known bool, done func(reply)) {
-	q := e.runtimeOf(id)
-	if q == nil {
-		done(reply{err: ErrNoQueue})
-		return
-	}
+func (e *Engine) watchDemand(q *queueRuntime, known bool, done func(bool, error)) {
+	id := q.id
 	w := &demandWatch{known: known, done: done}
 	w.timeout.Do = func() {
 		e.finishDemandWatches(id, hasDemand(e.queues[id]), func(other *demandWatch) bool { return other == w })
@@ -71,7 +66,7 @@ func (e *Engine) finishDemandWatches(id queue.ID, demand bool, due func(*demandW
 			return false
 		}
 		e.loop.Cancel(&w.timeout)
-		w.done(reply{demand: demand})
+		w.done(demand, nil)
 		return true
 	})
 	if len(e.demandWatches[id]) == 0 {

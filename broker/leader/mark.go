@@ -28,29 +28,29 @@ func (q *queueRuntime) awaitsMark() bool { return q.msgs.Stalled && q.msgs.Mark.
 // redelivered. Resign returns after the commit. If the engine remains the leader, a queue resumes only after its
 // Mark is committed.
 func (e *Engine) Resign(ctx context.Context) error {
-	return e.call(ctx, func(done func(reply)) {
+	return e.exec(ctx, func(done func()) {
 		e.resigning = true
 		for id := range e.lastAtStart { // also lower the marks of the queues that this leader has not served
 			e.runtimeOf(id)
 		}
 		e.lowerMarks(func(*queueRuntime) bool { return true }, done)
-	}).err
+	})
 }
 
 // LowerMarks is called before the node stops, when there may be no replica to transfer leadership to. It logs how far
 // the deliveries got in the queues that have passed over messages, and returns after the commit. Deliveries continue.
 func (e *Engine) LowerMarks(ctx context.Context) error {
-	return e.call(ctx, func(done func(reply)) {
+	return e.exec(ctx, func(done func()) {
 		e.lowerMarks(func(q *queueRuntime) bool { return q.msgs.Mark.Overtaken() }, done)
-	}).err
+	})
 }
 
-func (e *Engine) lowerMarks(include func(*queueRuntime) bool, done func(reply)) {
+func (e *Engine) lowerMarks(include func(*queueRuntime) bool, done func()) {
 	open := 1
 	one := func() {
 		open--
 		if open == 0 {
-			done(reply{})
+			done()
 		}
 	}
 	for id, q := range e.queues {

@@ -47,32 +47,20 @@ var ErrNotMoved = errors.New("not moved")
 // Operate drops or moves messages that no consumer holds. A moved message leaves its queue only after the target has
 // stored it. If leadership is lost in between, it may be in both queues.
 func (e *Engine) Operate(ctx context.Context, id queue.ID, o Operation) (Operated, error) {
-	results := make(chan Operated, 1)
-	r := e.call(ctx, func(done func(reply)) {
-		e.afterTakeover(func() {
-			switch q := e.runtimeOf(id); {
-			case q == nil:
-				done(reply{err: ErrNoQueue})
-			case q.dispatch.Traits().KeepsMessages:
-				done(reply{err: ErrStream})
-			case len(o.Numbers) > MaxOperated || (o.To != nil && e.cfg.DeadLetter == nil):
-				done(reply{err: ErrUnavailable})
-			default:
-				q.upToDate()
-				numbers := slices.Compact(slices.Sorted(slices.Values(o.Numbers)))
-				op := &operation{e: e, id: id, Operation: o, left: numbers}
-				op.done = func() {
-					results <- op.result
-					done(reply{})
-				}
-				op.advance()
-			}
-		})
+	return callQueue(ctx, e, id, func(q *queueRuntime, done func(Operated, error)) {
+		switch {
+		case q.dispatch.Traits().KeepsMessages:
+			done(Operated{}, ErrStream)
+		case len(o.Numbers) > MaxOperated || (o.To != nil && e.cfg.DeadLetter == nil):
+			done(Operated{}, ErrUnavailable)
+		default:
+			q.upToDate()
+			numbers := slices.Compact(slices.Sorted(slices.Values(o.Numbers)))
+			op := &operation{e: e, id: id, Operation: o, left: numbers}
+			op.done = func() { done(op.result, nil) }
+			op.advance()
+		}
 	})
-	if r.err != nil {
-		return Operated{}, r.err
-	}
-	return <-results, nil
 }
 
 // operation is an Operation in progress.

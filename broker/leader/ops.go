@@ -16,30 +16,49 @@ type Counts struct {
 	DeadLetters uint64 // dead-lettered messages that have not reached their targets
 }
 
-// reply is the result of a call.
-type reply struct {
-	answer  queue.Answer
-	counts  Counts
-	removal Removal
-	demand  bool
-	err     error
-}
-
 // call runs f on the engine's goroutine and waits for its reply. The caller may give up first, so f must not rely on it
 // for cleanup.
-func (e *Engine) call(ctx context.Context, f func(done func(reply))) reply {
+func call[T any](ctx context.Context, e *Engine, f func(done func(T, error))) (zero T, _ error) {
+	type reply struct {
+		value T
+		err   error
+	}
 	replies := make(chan reply, 1)
-	if !e.loop.Post(func() { f(func(r reply) { replies <- r }) }) {
-		return reply{err: ErrNotLeading}
+	done := func(value T, err error) { replies <- reply{value, err} }
+	if !e.loop.Post(func() { f(done) }) {
+		return zero, ErrNotLeading
 	}
 	select {
 	case r := <-replies:
-		return r
+		return r.value, r.err
 	case <-e.loop.Done():
-		return reply{err: ErrUnavailable}
+		return zero, ErrUnavailable
 	case <-ctx.Done():
-		return reply{err: errors.Join(ErrUnavailable, ctx.Err())}
+		return zero, errors.Join(ErrUnavailable, ctx.Err())
 	}
+}
+
+// callQueue is call for an operation that waits for the takeover and needs an existing queue.
+func callQueue[T any](ctx context.Context, e *Engine, id queue.ID, f func(q *queueRuntime, done func(T, error))) (T, error) {
+	return call(ctx, e, func(done func(T, error)) { e.afterTakeover(onQueue(e, id, f, done)) })
+}
+
+// onQueue returns a function that looks up a queue and passes it to f, or replies with ErrNoQueue.
+func onQueue[T any](e *Engine, id queue.ID, f func(*queueRuntime, func(T, error)), done func(T, error)) func() {
+	return func() {
+		if q := e.runtimeOf(id); q != nil {
+			f(q, done)
+			return
+		}
+		var zero T
+		done(zero, ErrNoQueue)
+	}
+}
+
+// exec is call for an operation without a result.
+func (e *Engine) exec(ctx context.Context, f func(done func())) error {
+	_, err := call(ctx, e, func(done func(any, error)) { f(func() { done(nil, nil) }) })
+	return err
 }
 
 // afterTakeover runs f once every edge has reported its consumers and deliveries.
@@ -68,45 +87,35 @@ func (e *Engine) afterDeliveries(id queue.ID, f func()) {
 // Counts counts the messages and consumers of a queue, for queue.declare, which counts
 // as use of the queue. It waits for the end of a takeover, because the numbers are unknown until then.
 func (e *Engine) Counts(ctx context.Context, id queue.ID) (Counts, error) {
-	r := e.call(ctx, func(done func(reply)) {
-		e.afterTakeover(func() { e.afterDeliveries(id, func() { e.count(id, true, done) }) })
+	return call(ctx, e, func(done func(Counts, error)) {
+		e.afterTakeover(func() { e.afterDeliveries(id, onQueue(e, id, (*queueRuntime).declare, done)) })
 	})
-	return r.counts, r.err
 }
 
 // Observe is like Counts, but does not count as use of the queue.
 func (e *Engine) Observe(ctx context.Context, id queue.ID) (Counts, error) {
-	r := e.call(ctx, func(done func(reply)) { e.afterTakeover(func() { e.count(id, false, done) }) })
-	return r.counts, r.err
+	return callQueue(ctx, e, id, func(q *queueRuntime, done func(Counts, error)) { q.counts(false, done) })
 }
 
-func (e *Engine) count(id queue.ID, use bool, done func(reply)) {
-	q := e.runtimeOf(id)
-	if q == nil {
-		done(reply{err: ErrNoQueue})
+func (q *queueRuntime) declare(done func(Counts, error)) {
+	if err := q.declared(); err != nil {
+		done(Counts{}, err)
 		return
 	}
-	if use {
-		if err := q.declared(); err != nil {
-			done(reply{err: err})
-			return
-		}
-	}
+	q.counts(true, done) // a client that has closed a channel expects its messages to be ready
+}
+
+// counts waits for the next commit if the length of a limited queue depends on it, and optionally for requeues.
+func (q *queueRuntime) counts(awaitRequeues bool, done func(Counts, error)) {
 	q.upToDate()
-	if (use && q.msgs.Returning()) || // a client that has closed a channel expects its messages to be ready
-		(q.msgs.Limited() && q.msgs.Leaving()) { // the length is exact only after the commit
-		e.control.afterCommit(func() { e.countNow(id, done) })
+	if (awaitRequeues && q.msgs.Returning()) || (q.msgs.Limited() && q.msgs.Leaving()) {
+		q.e.control.afterCommit(onQueue(q.e, q.id, (*queueRuntime).countsNow, done))
 		return
 	}
-	e.countNow(id, done)
+	q.countsNow(done)
 }
 
-func (e *Engine) countNow(id queue.ID, done func(reply)) {
-	q := e.runtimeOf(id)
-	if q == nil {
-		done(reply{err: ErrNoQueue})
-		return
-	}
+func (q *queueRuntime) countsNow(done func(Counts, error)) {
 	q.upToDate()
 	c := Counts{
 		Ready: q.msgs.ReadyCount(), Unacked: q.msgs.UnackedCount(),
@@ -116,7 +125,7 @@ func (e *Engine) countNow(id queue.ID, done func(reply)) {
 	if q.settings.SingleActive {
 		c.Active = min(c.Active, 1)
 	}
-	done(reply{counts: c})
+	done(c, nil)
 }
 
 // Configure creates the queue in this group, or changes its settings. It returns after the change is applied.
@@ -126,22 +135,16 @@ func (e *Engine) Configure(ctx context.Context, id queue.ID, settings queue.Sett
 
 // Purge drops the ready and the scheduled messages and returns their number. Unacknowledged messages stay.
 func (e *Engine) Purge(ctx context.Context, id queue.ID) (uint64, error) {
-	r := e.call(ctx, func(done func(reply)) {
-		e.afterTakeover(func() { e.afterDeliveries(id, func() { e.purge(id, done) }) })
+	return call(ctx, e, func(done func(uint64, error)) {
+		e.afterTakeover(func() { e.afterDeliveries(id, onQueue(e, id, (*queueRuntime).purge, done)) })
 	})
-	return r.answer.Count, r.err
 }
 
-func (e *Engine) purge(id queue.ID, done func(reply)) {
-	q := e.runtimeOf(id)
-	if q == nil {
-		done(reply{err: ErrNoQueue})
-		return
-	}
+func (q *queueRuntime) purge(done func(uint64, error)) {
 	if q.dispatch.Traits().KeepsMessages {
-		done(reply{err: ErrStream})
+		done(0, ErrStream)
 		return
 	}
 	q.upToDate()
-	q.msgs.Purge(func(count uint64) { done(reply{answer: queue.Answer{Count: count}}) })
+	q.msgs.Purge(func(count uint64) { done(count, nil) })
 }

@@ -24,22 +24,15 @@ type RestoreStatus struct {
 
 // RestoreStatus returns the restore status of a queue. It does not count as use.
 func (e *Engine) RestoreStatus(ctx context.Context, id queue.ID) (RestoreStatus, error) {
-	status := make(chan RestoreStatus, 1)
-	r := e.call(ctx, func(done func(reply)) {
-		err := ErrNoQueue
-		e.cfg.Log.Locked(func(s *queue.State) {
-			if q := s.Queue(id); q != nil {
-				p, stored := q.RestoreProgress(), q.Messages()+q.Scheduled()+q.PendingDeadLetters()
-				status <- RestoreStatus{Backup: p.Backup, Loaded: p.Messages, Complete: p.Complete, Numbered: p.Numbered, Stored: stored, NextSeq: q.NextSeq()}
-				err = nil
-			}
+	return call(ctx, e, func(done func(RestoreStatus, error)) {
+		status, err := RestoreStatus{}, ErrNoQueue
+		e.store.With(id, func(q *queue.Queue) {
+			p, stored := q.RestoreProgress(), q.Messages()+q.Scheduled()+q.PendingDeadLetters()
+			status = RestoreStatus{Backup: p.Backup, Loaded: p.Messages, Complete: p.Complete, Numbered: p.Numbered, Stored: stored, NextSeq: q.NextSeq()}
+			err = nil
 		})
-		done(reply{err: err})
+		done(status, err)
 	})
-	if r.err != nil {
-		return RestoreStatus{}, r.err
-	}
-	return <-status, nil
 }
 
 var (

@@ -121,47 +121,38 @@ func (e *Engine) ChangeScheduled(ctx context.Context, id queue.ID, c ScheduleCha
 }
 
 func (e *Engine) submitCounted(ctx context.Context, command queue.Command) (uint64, error) {
-	r := e.call(ctx, func(done func(reply)) {
-		e.control.Submit(command, func(a queue.Answer) { done(reply{answer: a}) })
+	return call(ctx, e, func(done func(uint64, error)) {
+		e.control.Submit(command, func(a queue.Answer) { done(a.Count, nil) })
 	})
-	return r.answer.Count, r.err
 }
 
 // redelay replaces delayed messages with copies that expire at the given time. It skips those that are already
 // expiring or being moved.
 func (e *Engine) redelay(ctx context.Context, id queue.ID, numbers []uint64, copies []queue.Message, due time.Time) (uint64, error) {
-	r := e.call(ctx, func(done func(reply)) {
-		e.afterTakeover(func() {
-			q := e.runtimeOf(id)
-			if q == nil {
-				done(reply{err: ErrNoQueue})
-				return
+	return callQueue(ctx, e, id, func(q *queueRuntime, done func(uint64, error)) {
+		var b queue.Builder
+		c := queue.Copies{Queue: id}
+		for i, seq := range numbers {
+			if !q.msgs.Taken(seq) {
+				q.msgs.BeginReplace(seq) // otherwise a cancellation of the original could succeed and miss the copy
+				copies[i].TTL = max(e.cfg.Clock.Until(due), 0)
+				b.Add([]queue.ID{id}, &copies[i])
+				c.Numbers = append(c.Numbers, seq)
 			}
-			var b queue.Builder
-			c := queue.Copies{Queue: id}
-			for i, seq := range numbers {
-				if !q.msgs.Taken(seq) {
-					q.msgs.BeginReplace(seq) // otherwise a cancellation of the original could succeed and miss the copy
-					copies[i].TTL = max(e.cfg.Clock.Until(due), 0)
-					b.Add([]queue.ID{id}, &copies[i])
-					c.Numbers = append(c.Numbers, seq)
+		}
+		if len(c.Numbers) == 0 {
+			done(0, nil)
+			return
+		}
+		e.cfg.Log.Propose(queue.EncodeMixed(b.SealCarried(), queue.Redelay{Copies: c}), func(answers []queue.Answer, err error) {
+			e.loop.Post(func() {
+				if err != nil {
+					e.loop.Fail(err)
+					return
 				}
-			}
-			if len(c.Numbers) == 0 {
-				done(reply{})
-				return
-			}
-			e.cfg.Log.Propose(queue.EncodeMixed(b.SealCarried(), queue.Redelay{Copies: c}), func(answers []queue.Answer, err error) {
-				e.loop.Post(func() {
-					if err != nil {
-						e.loop.Fail(err)
-						return
-					}
-					q.msgs.EndReplace(c.Numbers, answers[0].Count)
-					done(reply{answer: answers[0]})
-				})
+				q.msgs.EndReplace(c.Numbers, answers[0].Count)
+				done(answers[0].Count, nil)
 			})
 		})
 	})
-	return r.answer.Count, r.err
 }

@@ -9,7 +9,7 @@ import (
 
 // Revise is Configure for settings with a revision. When it returns, the queue has those settings or newer ones.
 func (e *Engine) Revise(ctx context.Context, c queue.Revise) error {
-	return e.call(ctx, func(done func(reply)) {
+	return e.exec(ctx, func(done func()) {
 		// A removal that is decided now would follow this command in the log. The old settings would cause it, and the new
 		// ones would discard the message instead of dead-lettering it. So the queue waits for the commit.
 		q := e.queues[c.Queue]
@@ -17,14 +17,14 @@ func (e *Engine) Revise(ctx context.Context, c queue.Revise) error {
 		if waits {
 			q.msgs.BeginRevision()
 		}
-		e.control.Submit(c.Command(), func(a queue.Answer) {
+		e.control.Submit(c.Command(), func(queue.Answer) {
 			if waits {
 				q.msgs.EndRevision()
 				e.touched(q.id)
 			}
-			done(reply{answer: a})
+			done()
 		})
-	}).err
+	})
 }
 
 // settingsPatience is how long a new leader withholds the deliveries of a queue with a TTL while it cannot verify its

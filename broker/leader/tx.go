@@ -62,14 +62,13 @@ func (e *Engine) Transact(ctx context.Context, r TxRequest) (queue.TxResult, err
 			return queue.TxResult{}, err
 		}
 	}
-	reply := e.call(ctx, func(done func(reply)) {
+	return call(ctx, e, func(done func(queue.TxResult, error)) {
 		if len(r.Command.Settlements) > 0 { // which edge holds a message is known only after the takeover
 			e.afterTakeover(func() { e.transact(r, done) })
 			return
 		}
 		e.transact(r, done)
 	})
-	return reply.answer.Tx, reply.err
 }
 
 // KeepPrepared tells the engine that the coordinator of a prepared part is still working on the transaction.
@@ -83,12 +82,12 @@ func (e *Engine) PreparedParts() (n int) {
 	return n
 }
 
-func (e *Engine) transact(r TxRequest, done func(reply)) {
+func (e *Engine) transact(r TxRequest, done func(queue.TxResult, error)) {
 	e.txs.Step(txn.Request{Command: r.Command, Messages: r.Messages, From: tracker.Edge(r.From)}, func(result queue.TxResult, err error) {
 		if err != nil {
 			err = fmt.Errorf("%w: %w", ErrUnavailable, err)
 		}
-		done(reply{answer: queue.Answer{Tx: result}, err: err})
+		done(result, err)
 	})
 }
 

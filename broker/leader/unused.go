@@ -45,15 +45,14 @@ func (q *queueRuntime) expired() bool {
 // SealExpired is Seal for a queue that Config.Expired has reported. It returns ErrInUse if the
 // queue was used since, so that either a declare or the expiry wins, never both.
 func (e *Engine) SealExpired(ctx context.Context, id queue.ID) error {
-	return e.call(ctx, func(done func(reply)) {
-		e.afterTakeover(func() {
-			if q := e.runtimeOf(id); q != nil && !q.expired() {
-				done(reply{err: ErrInUse})
-				return
-			}
-			e.seal(ctx, id, true, false, done)
-		})
-	}).err
+	_, err := callQueue(ctx, e, id, func(q *queueRuntime, done func(uint64, error)) {
+		if !q.expired() {
+			done(0, ErrInUse)
+			return
+		}
+		e.seal(ctx, id, true, false, done)
+	})
+	return err
 }
 
 // declared records a declare as use of the queue. For a queue that can expire, success promises
@@ -92,23 +91,22 @@ type Removal struct {
 
 // Removal reports whether the queue is about to be removed. It does not count as use.
 func (e *Engine) Removal(ctx context.Context, id queue.ID) (Removal, error) {
-	r := e.call(ctx, func(done func(reply)) {
+	return call(ctx, e, func(done func(Removal, error)) {
 		e.afterTakeover(func() {
 			if e.cfg.Stopping != nil && e.cfg.Stopping() {
-				done(reply{removal: Removal{Pending: true}})
+				done(Removal{Pending: true}, nil)
 				return
 			}
 			q := e.runtimeOf(id)
 			if q == nil {
-				done(reply{err: ErrNoQueue})
+				done(Removal{}, ErrNoQueue)
 				return
 			}
 			removal := Removal{Pending: q.deleting(), Abandoned: q.hadConsumer}
 			if c := q.dispatch.Find((*dispatch.Consumer).Attached); c != nil {
 				removal.Abandoned, removal.Consumer = false, EdgeID(c.Edge)
 			}
-			done(reply{removal: removal})
+			done(removal, nil)
 		})
 	})
-	return r.removal, r.err
 }

@@ -174,7 +174,7 @@ func (f filtered) nextMatching(c *Consumer) (d Delivery, ok bool) {
 			return d, false
 		}
 		size := 0
-		if live && f.deliverable(&it) {
+		if f.deliverable(&it, live) {
 			if !q.load(&it, &d.Message) {
 				return d, false
 			}
@@ -245,8 +245,8 @@ func (v *view) pass(seq uint64) {
 }
 
 // deliverable reports whether a message is ready. It delays or expires the message if that is due.
-func (f filtered) deliverable(it *queue.Item) bool {
-	if f.q.msgs.Taken(it.Seq) {
+func (f filtered) deliverable(it *queue.Item, live bool) bool {
+	if !live || f.q.msgs.Taken(it.Seq) {
 		return false
 	}
 	if f.q.msgs.Postponed(it) {

@@ -164,10 +164,8 @@ func (g *grouped) Committed(s *control.Settlement) {
 	if s.Fate == control.Expired || s.Fate == control.Dropped {
 		g.dropping = max(g.dropping-s.Count, 0) // some may be older than g
 	}
-	for _, r := range s.Ranges {
-		for seq := r.First; seq <= r.Last; seq++ {
-			g.release(seq)
-		}
+	for seq := range seqs.All(s.Ranges) {
+		g.release(seq)
 	}
 	if g.parked > 0 {
 		g.q.host.Schedule()

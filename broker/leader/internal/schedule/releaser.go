@@ -156,8 +156,9 @@ func (b *releaseBatch) fill(queues []queue.ID) error {
 func (b *releaseBatch) add(id queue.ID) error {
 	var items []queue.ScheduledItem
 	keepDue := false
-	b.log.Locked(func(s *queue.State) {
-		if sq := s.Queue(id); sq != nil && !b.stalled.holds(id, PartlyLoaded(sq)) {
+	source := Source{Log: b.log, Queue: id}
+	source.withQueue(func(sq *queue.Queue) {
+		if !b.stalled.holds(id, PartlyLoaded(sq)) {
 			items = sq.EarliestScheduled(queue.ScheduleKey{}, dueBy(sq, b.now()), releaseMessages-b.messages.Len())
 			keepDue = sq.Settings().Delays != ""
 		}
@@ -165,7 +166,7 @@ func (b *releaseBatch) add(id queue.ID) error {
 	copies := queue.Copies{Queue: id, Section: uint32(len(b.commands))}
 	var dues []int64
 	for _, it := range items {
-		m, ok, err := Source{Log: b.log, Queue: id}.Read(it)
+		m, ok, err := source.Read(it)
 		if err != nil {
 			return err
 		}

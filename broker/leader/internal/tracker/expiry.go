@@ -134,7 +134,7 @@ func (q *Queue) wait(seq uint64, deadline int64) int64 {
 }
 
 // scan checks new messages for a per-message TTL that is shorter than the queue's. It returns true if more are
-// left to check. The caller holds the state's lock.
+// left to check.
 func (q *Queue) scan(sq *queue.Queue) (more bool) {
 	l := &q.expiry
 	if !l.timed {

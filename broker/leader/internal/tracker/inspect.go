@@ -26,14 +26,13 @@ func (q *Queue) UnackedCount() (n uint64) {
 	return n
 }
 
-// ready counts the messages that wait for a consumer. The caller holds the state's lock.
+// ready counts the messages that wait for a consumer.
 func (q *Queue) ready(sq *queue.Queue) uint64 {
 	return seqs.Minus(sq.Messages(), q.away(sq)+uint64(len(q.retries.until)))
 }
 
 // away counts the messages in the state that are unacknowledged or whose settlement is in flight. A settlement may
-// be applied before this goroutine is notified, so the state's own count of settled messages decides. The caller
-// holds the state's lock.
+// be applied before this goroutine is notified, so the state's own count of settled messages decides.
 func (q *Queue) away(sq *queue.Queue) uint64 {
 	settled := sq.NextSeq() - 1 - sq.Messages()
 	if q.leaving == 0 && q.pins == nil {
@@ -53,8 +52,7 @@ func (q *Queue) Usage(sq *queue.Queue) (unacked, bytes, delayed uint64) {
 }
 
 // Oldest returns when the oldest ready and the oldest unacknowledged message were published. In a priority queue,
-// if no ready message is found within scanLimit messages, it uses the next one to be delivered. The caller holds
-// the state's lock.
+// if no ready message is found within scanLimit messages, it uses the next one to be delivered.
 func (q *Queue) Oldest(sq *queue.Queue, scanLimit int, stream bool) (ready, unacked time.Time) {
 	if it, ok := q.oldestUnacked(sq, scanLimit); ok {
 		unacked = it.At

@@ -115,7 +115,7 @@ func (q *Queue) BeginPass() {
 }
 
 // peek finds the next ready message: the lowest number that was requeued or never delivered, at the highest
-// priority. It does not remove the message; see take. The caller holds the state's lock.
+// priority. It does not remove the message; see take.
 func (q *Queue) peek(sq *queue.Queue) (queue.Item, bool) {
 	for len(q.heap) > 0 {
 		seq := q.heap[0].Seq()
@@ -197,10 +197,8 @@ func (q *Queue) PutBack(seq uint64, priority uint8) {
 // makeReady returns messages to their original positions, or expires them if their TTL has passed.
 func (q *Queue) makeReady(ranges []queue.Range) {
 	if !q.hasPriorities && !q.hasTTL() {
-		for _, r := range ranges {
-			for seq := r.First; seq <= r.Last; seq++ {
-				q.PutBack(seq, 0)
-			}
+		for seq := range seqs.All(ranges) {
+			q.PutBack(seq, 0)
 		}
 		return
 	}

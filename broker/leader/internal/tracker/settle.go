@@ -125,10 +125,8 @@ func (q *Queue) Committed(s *control.Settlement, applied uint64) {
 	}
 	if len(q.gone) > 0 {
 		q.gonePeak = max(q.gonePeak, len(q.gone))
-		for _, r := range s.Ranges {
-			for seq := r.First; seq <= r.Last; seq++ {
-				delete(q.gone, seq)
-			}
+		for seq := range seqs.All(s.Ranges) {
+			delete(q.gone, seq)
 		}
 		q.gone = seqs.Shrink(q.gone, &q.gonePeak)
 	}
