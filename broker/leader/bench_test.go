@@ -1,13 +1,15 @@
 package leader_test
 
 import (
-	"context"
+	"fmt"
+	"math/rand/v2"
 	"testing"
 	"time"
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/transient"
+	"github.com/warrenmq/warren/broker/wire"
 )
 
 // sink is a consumer that acknowledges every delivery.
@@ -31,30 +33,32 @@ func (s *sink) Send(ev leader.Event) {
 	_ = s.at.Request(leader.Settle{Sub: ds.Sub, Queue: q1, Number: s.number, Answer: leader.Ack,
 		Spans: seqs(ds.List[0].Seq, ds.List[len(ds.List)-1].Seq)})
 	_ = s.at.Request(leader.Credit{Sub: ds.Sub, Messages: len(ds.List), Bytes: cost})
-	if s.left -= len(ds.List); s.left == 0 {
+	s.left -= len(ds.List)
+	if s.left == 0 {
 		s.done <- struct{}{}
 	}
+}
+
+// startBench runs an engine with one queue and one edge until the benchmark ends.
+func startBench(b *testing.B, settings queue.Settings, out leader.Outlet) (engine *leader.Engine, _ *leader.Attachment) {
+	log := transient.NewLog(1<<30, func(touched []queue.ID) { engine.Applied(touched) })
+	engine = leader.New(leader.Config{Log: log})
+	ended := make(chan error)
+	go func() { ended <- engine.Run(b.Context()) }()
+	b.Cleanup(func() { <-ended })
+	must(b, engine.Configure(b.Context(), q1, settings))
+	at, err := engine.Attach(leader.EdgeID{Node: "a", Epoch: 1}, out)
+	must(b, err)
+	must(b, at.Request(leader.Resumed{}))
+	return engine, at
 }
 
 // benchEngine publishes batches to one consumer. One operation is one message.
 func benchEngine(b *testing.B, settings queue.Settings, m queue.Message) {
 	const batch = 100
-	var engine *leader.Engine
-	log := transient.NewLog(1<<30, func(touched []queue.ID) { engine.Applied(touched) })
-	engine = leader.New(leader.Config{Log: log})
-	ctx, stop := context.WithCancel(context.Background())
-	ended := make(chan error)
-	go func() { ended <- engine.Run(ctx) }()
-	defer func() { stop(); <-ended }()
-	if err := engine.Configure(b.Context(), q1, settings); err != nil {
-		b.Fatal(err)
-	}
 	s := &sink{done: make(chan struct{})}
-	var err error
-	if s.at, err = engine.Attach(leader.EdgeID{Node: "a", Epoch: 1}, s); err != nil {
-		b.Fatal(err)
-	}
-	_ = s.at.Request(leader.Resumed{})
+	engine, at := startBench(b, settings, s)
+	s.at = at
 	_ = s.at.Request(leader.Subscribe{Sub: 1, Queue: q1, Consumer: leader.Consumer{Messages: 1000, Bytes: 1 << 20}})
 	if _, err := engine.Counts(b.Context(), q1); err != nil {
 		b.Fatal(err)
@@ -88,4 +92,116 @@ func BenchmarkDispatch(b *testing.B) {
 	b.Run("reject-publish", func(b *testing.B) {
 		benchEngine(b, queue.Settings{MaxLengthBytes: limit(1 << 20), Overflow: queue.RejectPublish}, plain)
 	})
+}
+
+// scatteredSink acknowledges deliveries whose numbers need not be consecutive.
+type scatteredSink struct{ sink }
+
+func (s *scatteredSink) Send(ev leader.Event) {
+	ds, ok := ev.(leader.Deliveries)
+	if !ok {
+		return
+	}
+	spans, cost := make([]leader.Span, len(ds.List)), int64(0)
+	for i := range ds.List {
+		spans[i] = leader.Span{First: ds.List[i].Seq, Last: ds.List[i].Seq}
+		cost += ds.List[i].Cost()
+	}
+	s.number++
+	_ = s.at.Request(leader.Settle{Sub: ds.Sub, Queue: q1, Number: s.number, Answer: leader.Ack, Spans: spans})
+	_ = s.at.Request(leader.Credit{Sub: ds.Sub, Messages: len(ds.List), Bytes: cost})
+	s.left -= len(ds.List)
+	if s.left == 0 {
+		s.done <- struct{}{}
+	}
+}
+
+// BenchmarkGroups sends messages with 10,000 keys to 50 consumers. An operation is one message. It covers only the
+// engine and the state machine, which are a small part of what a message costs a node.
+func BenchmarkGroups(b *testing.B) {
+	b.Run("plain", func(b *testing.B) { benchGroups(b, "") })
+	b.Run("grouped", func(b *testing.B) { benchGroups(b, "header:key") })
+}
+
+func benchGroups(b *testing.B, key queue.GroupKey) {
+	const keys, consumers, prefetch, batch = 10_000, 50, 20, 2000
+	messages := make([]queue.Message, keys)
+	for i := range messages {
+		messages[i] = withHeaders(b, string(make([]byte, 64)), wire.Table{"key": fmt.Sprint("customer-", i)})
+	}
+	s := &scatteredSink{sink{done: make(chan struct{})}}
+	engine, at := startBench(b, queue.Settings{GroupKey: key}, s)
+	s.at = at
+	for sub := range uint64(consumers) {
+		_ = s.at.Request(subscription(sub+1, consumer(prefetch)))
+	}
+	rng := rand.New(rand.NewPCG(1, 1))
+	b.ReportAllocs()
+	b.ResetTimer()
+	for n := 0; n < b.N; n += batch {
+		s.left = batch
+		var batched queue.Builder
+		for range batch {
+			batched.Add([]queue.ID{q1}, &messages[rng.IntN(keys)])
+		}
+		engine.Publish(batched.Seal(queue.Session{Incarnation: 1, Epoch: 1}, uint64(n/batch+1)), func(queue.Answer, error) {})
+		<-s.done
+	}
+}
+
+// counter is a consumer that counts deliveries and settles none.
+type counter struct{ got chan int }
+
+func (c counter) Send(ev leader.Event) {
+	if ds, ok := ev.(leader.Deliveries); ok {
+		c.got <- len(ds.List)
+	}
+}
+
+// One operation requeues and redelivers one message, while 100,000 are unacknowledged.
+func BenchmarkRequeueAmongManyUnacknowledged(b *testing.B) {
+	const unacked = 100_000
+	c := counter{make(chan int, unacked)}
+	engine, at := startBench(b, queue.Settings{}, c)
+	_ = at.Request(leader.Subscribe{Sub: 1, Queue: q1, Consumer: leader.Consumer{Messages: unacked, Bytes: 1 << 40}})
+	session, m := queue.Session{Incarnation: 1, Epoch: 1}, queue.Message{RoutingKey: "q1", Body: make([]byte, 64), TTL: queue.NoTTL}
+	for i := range uint64(unacked / 1000) {
+		var batched queue.Builder
+		for range 1000 {
+			batched.Add([]queue.ID{q1}, &m)
+		}
+		engine.Publish(batched.Seal(session, i+1), func(queue.Answer, error) {})
+	}
+	for got := 0; got < unacked; {
+		got += <-c.got
+	}
+	b.ResetTimer()
+	for n := range uint64(b.N) {
+		seq := 1 + n*7919%unacked
+		_ = at.Request(settleAgain(1, n+1, leader.Requeue, seq, uint32(n/unacked)))
+		_ = at.Request(leader.Credit{Sub: 1, Messages: 1})
+		<-c.got
+	}
+}
+
+// BenchmarkTotals measures the cost of a metrics scrape per group, which must not grow with the number of queues.
+func BenchmarkTotals(b *testing.B) {
+	for _, queues := range []int{100, 100_000} {
+		b.Run(fmt.Sprint(queues), func(b *testing.B) {
+			log := transient.NewLog(1<<30, func([]queue.ID) {})
+			var batch []queue.Command
+			for i := range queues {
+				batch = append(batch, queue.Configure{Queue: queue.ID(i + 1)})
+			}
+			log.Propose(queue.EncodeCommands(batch...), func(_ []queue.Answer, err error) {
+				if err != nil {
+					b.Error(err)
+				}
+			})
+			e := leader.New(leader.Config{Log: log})
+			for b.Loop() {
+				e.Totals()
+			}
+		})
+	}
 }

@@ -23,8 +23,7 @@ func browser(messages int, filter string) leader.Consumer {
 func (r *rig) publishKeys(bodies ...string) {
 	list := make([]queue.Message, len(bodies))
 	for i, body := range bodies {
-		list[i] = plain(body)
-		list[i].RoutingKey = body[:1]
+		list[i] = keyed(body)
 	}
 	r.send(list...)
 	synctest.Wait()
@@ -44,11 +43,11 @@ func TestABrowserChangesNothing(t *testing.T) {
 		at, o := r.attach("a")
 		noAck := browser(-1, "routing_key = 'a'")
 		noAck.NoAck = true
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: browser(2, "")})
+		request(t, at, leader.Resumed{}, subscription(1, browser(2, "")))
 		want(t, "within its credit", messagesOnly(o.take()), "1:a1", "1:b2")
 		request(t, at, leader.Credit{Sub: 1, Messages: 1})
 		want(t, "with more credit", o.take(), "1:a3")
-		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Ack, Spans: seqs(1, 3)}, leader.Subscribe{Sub: 2, Queue: q1, Consumer: noAck})
+		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Ack, Spans: seqs(1, 3)}, subscription(2, noAck))
 		want(t, "with a filter", messagesOnly(o.take()), "2:a1", "2:a3")
 		r.publishKeys("b4", "a5")
 		want(t, "later arrivals", o.take(), "2:a5")
@@ -60,8 +59,7 @@ func TestABrowserChangesNothing(t *testing.T) {
 		}
 
 		r.changeLeader(resumes, "a")
-		at, o = r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 3, Queue: q1, Consumer: consumer(9)})
+		at, o = r.connect("a", subscription(3, consumer(9)))
 		want(t, "no message is flagged, even by a new leader", messagesOnly(o.take()), "3:a1", "3:b2", "3:a3", "3:b4", "3:a5")
 	})
 }
@@ -71,8 +69,7 @@ func TestABrowserGetsOnlyReadyMessages(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})
 		r.publish("1", "2", "3", "4")
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(3)})
+		at, o := r.connect("a", subscription(1, consumer(3)))
 		o.take()
 		// With two batches in flight, the settlements are not even proposed.
 		log.hold(true)
@@ -83,7 +80,7 @@ func TestABrowserGetsOnlyReadyMessages(t *testing.T) {
 		request(t, at,
 			leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Ack, Spans: seqs(1, 1)},
 			leader.Settle{Sub: 1, Queue: q1, Number: 2, Answer: leader.Requeue, Spans: seqs(3, 3)},
-			leader.Subscribe{Sub: 2, Queue: q1, Consumer: browser(9, "")})
+			subscription(2, browser(9, "")))
 		want(t, "1 is acknowledged, 2 is unacknowledged, and 3 is being requeued", messagesOnly(o.take()))
 		log.hold(false)
 		want(t, "after the commit", messagesOnly(o.take()), "2:3*", "2:4")
@@ -92,12 +89,10 @@ func TestABrowserGetsOnlyReadyMessages(t *testing.T) {
 
 func TestABrowserGetsPrioritiesInPublishOrderAndNoExpiredMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{MaxPriority: 5})
+		r := newQueue(t, queue.Settings{MaxPriority: 5})
 		r.send(withPriority("low", 1), withTTL("expired", time.Second), withPriority("high", 5))
 		time.Sleep(time.Second)
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: browser(9, "")})
+		_, o := r.connect("a", subscription(1, browser(9, "")))
 		want(t, "browsed", messagesOnly(o.take()), "1:low", "1:high")
 	})
 }
@@ -113,11 +108,10 @@ func TestABrowserIsNotAConsumer(t *testing.T) {
 			r := newRig(t, leader.Config{})
 			c.settings.Expires = limit(60_000)
 			r.configure(c.settings)
-			at, o := r.attach("a")
-			request(t, at, leader.Resumed{},
-				leader.Subscribe{Sub: 1, Queue: q1, Consumer: browser(0, "")},
-				leader.Subscribe{Sub: 2, Queue: q1, Consumer: c.consumer},
-				leader.Subscribe{Sub: 3, Queue: q1, Consumer: browser(9, "")})
+			at, o := r.connect("a",
+				subscription(1, browser(0, "")),
+				subscription(2, c.consumer),
+				subscription(3, browser(9, "")))
 			want(t, name, o.take(), "1:subscribed <nil>", "2:subscribed <nil>", "3:subscribed <nil>")
 			r.publish("1")
 			want(t, name+": browsed", o.take(), "3:1")
@@ -131,9 +125,7 @@ func TestABrowserIsNotAConsumer(t *testing.T) {
 			if _, err := r.engine.Seal(t.Context(), q1, true, false); err != nil {
 				t.Errorf("%s: deleting it if it is unused: %v", name, err)
 			}
-			if err := r.engine.Forget(t.Context(), q1); err != nil {
-				t.Fatal(err)
-			}
+			must(t, r.engine.Forget(t.Context(), q1))
 			want(t, name+": deleted", o.take(), "1:cancelled <nil>", "3:cancelled no such queue")
 		})
 	}
@@ -170,9 +162,7 @@ func TestAFilteredReaderSkipsInBoundedPasses(t *testing.T) {
 			r := newRig(t, leader.Config{Filters: &counters})
 			r.configure(queue.Settings{Stream: stream})
 			const q2 = q1 + 1
-			if err := r.engine.Configure(t.Context(), q2, queue.Settings{Stream: true}); err != nil {
-				t.Fatal(err)
-			}
+			must(t, r.engine.Configure(t.Context(), q2, queue.Settings{Stream: true}))
 			r.sendTo(q2, plain("other"))
 			r.publishKeys(append(slices.Repeat([]string{"b"}, skipped), "a1", "b", "a2")...)
 			c := browser(1, "routing_key = 'a'")
@@ -207,13 +197,11 @@ func TestAFilteredReaderSkipsInBoundedPasses(t *testing.T) {
 
 func TestAPausedQueueCanBeBrowsed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{Paused: true})
+		r := newQueue(t, queue.Settings{Paused: true})
 		r.publish("1")
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{},
-			leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(9)},
-			leader.Subscribe{Sub: 2, Queue: q1, Consumer: browser(9, "")})
+		_, o := r.connect("a",
+			subscription(1, consumer(9)),
+			subscription(2, browser(9, "")))
 		want(t, "present messages", messagesOnly(o.take()), "2:1")
 		r.publish("2")
 		want(t, "later arrivals", o.take(), "2:2")

@@ -15,12 +15,10 @@ import (
 
 func TestDeadLettersOfAllReasons(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
 		s := withDLX
 		s.DeliveryLimit, s.MaxLength, s.Overflow, s.Quorum = limit(1), limit(4), queue.RejectPublishDLX, true
-		r.configure(s)
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(2)})
+		r := newQueue(t, s)
+		at, o := r.connect("a", subscription(1, consumer(2)))
 		o.take()
 		r.send(plain("1"), plain("2"), plain("3"), withTTL("4", time.Second), plain("5"))
 		want(t, "two", o.take(), "1:1", "1:2")
@@ -43,25 +41,14 @@ func TestDeadLettersOfAllReasons(t *testing.T) {
 
 func TestDeliveriesCountFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{Quorum: true})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(5)})
+		r := newQueue(t, queue.Settings{Quorum: true})
+		at, o := r.connect("a", subscription(1, consumer(5)))
 		r.publish("1")
 		for i, answer := range []leader.Answer{leader.Requeue, leader.Fail, leader.Fail, leader.Requeue} {
 			o.take()
 			request(t, at, settleAgain(1, uint64(i+1), answer, 1, uint32(i)))
 		}
-		synctest.Wait()
-		o.mu.Lock()
-		defer o.mu.Unlock()
-		var last leader.Delivery
-		for _, ev := range o.events {
-			if d, ok := ev.(leader.Deliveries); ok {
-				last = d.List[0]
-			}
-		}
-		if last.Returned != 4 || last.Failed != 2 {
+		if last := o.lastDelivery(); last.Returned != 4 || last.Failed != 2 {
 			t.Errorf("returned %d times, failed %d times", last.Returned, last.Failed)
 		}
 	})
@@ -74,8 +61,7 @@ func TestRequeuesMayCountAsFailures(t *testing.T) {
 		s := withDLX
 		s.DeliveryLimit, s.Quorum = limit(1), true
 		r.configure(s)
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(10)})
+		at, o := r.connect("a", subscription(1, consumer(10)))
 		r.publish("1")
 		o.take()
 		request(t, at, settle(1, 1, leader.Requeue, 1, 1))
@@ -112,10 +98,7 @@ func TestDeadLettersInFlightAreBoundedPerNode(t *testing.T) {
 // Failed messages are retried with backoff, and none is lost.
 func TestDeadLettersAreTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		s := withDLX
-		s.MaxLength = limit(0)
-		r.configure(s)
+		r := newQueue(t, overflowingAt(0))
 		r.router.answer(errors.New("no room"))
 		r.publish("1", "2")
 		want(t, "at once", r.router.take(), "q1:1 maxlen", "q1:2 maxlen")
@@ -125,15 +108,11 @@ func TestDeadLettersAreTriedAgain(t *testing.T) {
 		if n := len(r.router.take()); n < 2*10 || n > 2*20 {
 			t.Fatalf("%d tries in a minute", n)
 		}
-		if c := r.counts(); c.DeadLetters != 2 {
-			t.Fatalf("Counts = %+v", c)
-		}
+		r.wantDeadLetters(2)
 		r.router.answer(nil)
 		time.Sleep(6 * time.Second)
 		r.router.take()
-		if c := r.counts(); c.DeadLetters != 0 {
-			t.Fatalf("Counts = %+v", c)
-		}
+		r.wantDeadLetters(0)
 	})
 }
 
@@ -143,31 +122,24 @@ func TestDeadLettersHaveAWindow(t *testing.T) {
 		size int
 		want int
 	}{"messages": {1, 256}, "bytes": {100 << 10, 11}} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, leader.Config{})
-				s := withDLX
-				s.MaxLength = limit(0)
-				r.configure(s)
-				r.router.hold()
-				for range 10 {
-					list := make([]string, 100)
-					for i := range list {
-						list[i] = fmt.Sprintf("%0*d", c.size, i)
-					}
-					r.publish(list...)
+		subtest(t, name, func(t *testing.T) {
+			r := newQueue(t, overflowingAt(0))
+			r.router.hold()
+			for range 10 {
+				list := make([]string, 100)
+				for i := range list {
+					list[i] = fmt.Sprintf("%0*d", c.size, i)
 				}
-				if n := len(r.router.take()); n != c.want {
-					t.Fatalf("%d are in flight", n)
-				}
-				r.router.answer(nil)
-				if n := len(r.router.take()); n != 1000-c.want {
-					t.Fatalf("%d follow", n)
-				}
-				if c := r.counts(); c.DeadLetters != 0 {
-					t.Fatalf("Counts = %+v", c)
-				}
-			})
+				r.publish(list...)
+			}
+			if n := len(r.router.take()); n != c.want {
+				t.Fatalf("%d are in flight", n)
+			}
+			r.router.answer(nil)
+			if n := len(r.router.take()); n != 1000-c.want {
+				t.Fatalf("%d follow", n)
+			}
+			r.wantDeadLetters(0)
 		})
 	}
 }
@@ -175,10 +147,7 @@ func TestDeadLettersHaveAWindow(t *testing.T) {
 // A full target does not delay other targets. It is retried occasionally, and receives its backlog in order.
 func TestDeadLettersOvertakeThoseForAFullTarget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		s := withDLX
-		s.MaxLength = limit(0)
-		r.configure(s)
+		r := newQueue(t, overflowingAt(0))
 		room, tried := 0, 0
 		var taken []string
 		r.router.decide = func(d leader.Dead) error {
@@ -206,18 +175,12 @@ func TestDeadLettersOvertakeThoseForAFullTarget(t *testing.T) {
 		r.router.take()
 		time.Sleep(time.Minute)
 		r.router.take()
-		if c := r.counts(); c.DeadLetters != n {
-			t.Fatalf("%d dead letters are pending, want only those for the blocked target", c.DeadLetters)
-		}
+		r.wantDeadLetters(n)
 		if tried > 256+30 {
 			t.Errorf("a full target was asked %d times in a minute", tried)
 		}
 		makeRoom := func(n int) {
-			r.router.mu.Lock()
-			room = n
-			r.router.mu.Unlock()
-			time.Sleep(10 * time.Second)
-			r.router.take()
+			r.router.retryAfter(func() { room = n })
 		}
 		makeRoom(700)
 		if !slices.Equal(taken, list[:700]) {
@@ -234,10 +197,7 @@ func TestDeadLettersOvertakeThoseForAFullTarget(t *testing.T) {
 // receives all messages in order and without duplicates.
 func TestDeadLettersOvertakeThoseForASilentTarget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		s := withDLX
-		s.MaxLength = limit(0)
-		r.configure(s)
+		r := newQueue(t, overflowingAt(0))
 		silent := true
 		var (
 			taken []string
@@ -268,9 +228,7 @@ func TestDeadLettersOvertakeThoseForASilentTarget(t *testing.T) {
 		time.Sleep(time.Minute)
 		r.publish("other")
 		synctest.Wait()
-		if c := r.counts(); c.DeadLetters != n {
-			t.Errorf("%d dead letters are pending, want only those for the blocked target", c.DeadLetters)
-		}
+		r.wantDeadLetters(n)
 		r.router.mu.Lock()
 		if len(taken) != 256 {
 			t.Errorf("a silent target was sent %d", len(taken))
@@ -293,53 +251,43 @@ func TestDeadLettersOvertakeThoseForASilentTarget(t *testing.T) {
 func TestLargeDeadLetterBacklogBlocksNoOtherTarget(t *testing.T) {
 	kinds := []leader.Full{{Target: 9}, {Target: 10}, {Target: 9, Safe: []queue.ID{8}}, {Target: 9, Safe: []queue.ID{7, 8}}}
 	for name, term := range map[string]uint64{"replicated": 1, "in memory": 0} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, leader.Config{Term: term})
-				s := withDLX
-				s.MaxLength = limit(0)
-				r.configure(s)
-				full, twice := true, 0
-				taken := make(map[queue.ID][]string)
-				r.router.decide = func(d leader.Dead) error {
-					body := string(d.Message.Body)
-					if body == "other" {
-						return nil
-					}
-					kind := kinds[body[len(body)-1]-'0']
-					if !full && !slices.Equal(d.Safe, kind.Safe) {
-						twice++
-					}
-					if full || d.Avoid(kind.Target) {
-						kind.Err = errors.New("full")
-						return &kind
-					}
-					taken[kind.Target] = append(taken[kind.Target], body)
+		subtest(t, name, func(t *testing.T) {
+			r := newRig(t, leader.Config{Term: term})
+			r.configure(overflowingAt(0))
+			full, twice := true, 0
+			taken := make(map[queue.ID][]string)
+			r.router.decide = func(d leader.Dead) error {
+				body := string(d.Message.Body)
+				if body == "other" {
 					return nil
 				}
-				const n = 1<<16 + 2000
-				list := make([]string, n)
-				for i := range list {
-					list[i] = fmt.Sprintf("%06d %d", i, i%len(kinds))
+				kind := kinds[body[len(body)-1]-'0']
+				if !full && !slices.Equal(d.Safe, kind.Safe) {
+					twice++
 				}
-				r.publish(list...)
-				r.publish("other")
-				r.router.take()
-				if c := r.counts(); c.DeadLetters != n {
-					t.Fatalf("%d dead letters are pending, want only those for the blocked targets", c.DeadLetters)
+				if full || d.Avoid(kind.Target) {
+					kind.Err = errors.New("full")
+					return &kind
 				}
-				r.router.mu.Lock()
-				full = false
-				r.router.mu.Unlock()
-				time.Sleep(10 * time.Second)
-				r.router.take()
-				if c := r.counts(); c.DeadLetters != 0 || twice > 0 {
-					t.Errorf("%d are left, %d went to targets that had them", c.DeadLetters, twice)
-				}
-				if len(taken[9]) != n*3/4 || len(taken[10]) != n/4 || !slices.IsSorted(taken[9]) || !slices.IsSorted(taken[10]) {
-					t.Errorf("the targets took %d and %d, in order: %v, %v", len(taken[9]), len(taken[10]), slices.IsSorted(taken[9]), slices.IsSorted(taken[10]))
-				}
-			})
+				taken[kind.Target] = append(taken[kind.Target], body)
+				return nil
+			}
+			const n = 1<<16 + 2000
+			list := make([]string, n)
+			for i := range list {
+				list[i] = fmt.Sprintf("%06d %d", i, i%len(kinds))
+			}
+			r.publish(list...)
+			r.publish("other")
+			r.router.take()
+			r.wantDeadLetters(n)
+			r.router.retryAfter(func() { full = false })
+			if c := r.counts(); c.DeadLetters != 0 || twice > 0 {
+				t.Errorf("%d are left, %d went to targets that had them", c.DeadLetters, twice)
+			}
+			if len(taken[9]) != n*3/4 || len(taken[10]) != n/4 || !slices.IsSorted(taken[9]) || !slices.IsSorted(taken[10]) {
+				t.Errorf("the targets took %d and %d, in order: %v, %v", len(taken[9]), len(taken[10]), slices.IsSorted(taken[9]), slices.IsSorted(taken[10]))
+			}
 		})
 	}
 }
@@ -347,10 +295,7 @@ func TestLargeDeadLetterBacklogBlocksNoOtherTarget(t *testing.T) {
 // A message that skipped a full target is not overtaken when that target accepts messages again.
 func TestDeadLettersStayOrderedWhenATargetRecovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		s := withDLX
-		s.MaxLength = limit(0)
-		r.configure(s)
+		r := newQueue(t, overflowingAt(0))
 		type passing struct {
 			leader.Dead
 			done func(error)
@@ -386,19 +331,14 @@ func TestDeadLettersStayOrderedWhenATargetRecovers(t *testing.T) {
 			next()()
 		}
 		want(t, "at once, and in order", taken, "1", "2", "3")
-		if c := r.counts(); c.DeadLetters != 0 {
-			t.Errorf("%d dead letters are left", c.DeadLetters)
-		}
+		r.wantDeadLetters(0)
 	})
 }
 
 // When the retry queues reach their memory limit, other messages wait too, and are not lost.
 func TestDeadLetterRetryMemoryIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		s := withDLX
-		s.MaxLength = limit(0)
-		r.configure(s)
+		r := newQueue(t, overflowingAt(0))
 		many := make([]queue.ID, 1<<21)
 		for i := range many {
 			many[i] = queue.ID(10 + i)
@@ -414,27 +354,16 @@ func TestDeadLetterRetryMemoryIsBounded(t *testing.T) {
 		r.router.take()
 		r.publish("other")
 		r.router.take()
-		if c := r.counts(); c.DeadLetters != 2 {
-			t.Fatalf("%d dead letters are pending", c.DeadLetters)
-		}
-		r.router.mu.Lock()
-		full = false
-		r.router.mu.Unlock()
-		time.Sleep(10 * time.Second)
-		r.router.take()
-		if c := r.counts(); c.DeadLetters != 0 {
-			t.Errorf("%d dead letters are left", c.DeadLetters)
-		}
+		r.wantDeadLetters(2)
+		r.router.retryAfter(func() { full = false })
+		r.wantDeadLetters(0)
 	})
 }
 
 // Messages with one full target among several block nothing, and reach no target twice.
 func TestDeadLettersWaitForOneOfSeveralTargets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		s := withDLX
-		s.MaxLength = limit(0)
-		r.configure(s)
+		r := newQueue(t, overflowingAt(0))
 		full, twice, both := true, 0, 0
 		r.router.decide = func(d leader.Dead) error {
 			switch {
@@ -462,11 +391,7 @@ func TestDeadLettersWaitForOneOfSeveralTargets(t *testing.T) {
 		if c := r.counts(); c.DeadLetters != n || both != n {
 			t.Fatalf("%d dead letters are pending, and the first target got %d", c.DeadLetters, both)
 		}
-		r.router.mu.Lock()
-		full = false
-		r.router.mu.Unlock()
-		time.Sleep(10 * time.Second)
-		r.router.take()
+		r.router.retryAfter(func() { full = false })
 		if c := r.counts(); c.DeadLetters != 0 || both != n || twice < n {
 			t.Fatalf("%d dead letters are left, the first target was asked %d times", c.DeadLetters, both)
 		}
@@ -476,10 +401,7 @@ func TestDeadLettersWaitForOneOfSeveralTargets(t *testing.T) {
 // A full target may still accept messages with a higher hop count, so they do not wait behind its backlog.
 func TestDeadLettersWithMoreHopsOvertakeOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		s := withDLX
-		s.MaxLength = limit(0)
-		r.configure(s)
+		r := newQueue(t, overflowingAt(0))
 		r.router.decide = func(d leader.Dead) error {
 			if d.Message.Hops < 2 || d.Avoid(9) {
 				return &leader.Full{Target: 9, Err: errors.New("full")}
@@ -492,19 +414,14 @@ func TestDeadLettersWithMoreHopsOvertakeOthers(t *testing.T) {
 		}
 		r.send(queue.Message{Body: []byte("often"), TTL: queue.NoTTL, Hops: 2})
 		r.router.take()
-		if c := r.counts(); c.DeadLetters != n {
-			t.Fatalf("%d dead letters are pending, want %d", c.DeadLetters, n)
-		}
+		r.wantDeadLetters(n)
 	})
 }
 
 // A new leader resends the messages whose arrival was not committed.
 func TestDeadLetteringResumesAfterATakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		s := withDLX
-		s.MaxLength = limit(0)
-		r.configure(s)
+		r := newQueue(t, overflowingAt(0))
 		r.publish("1")
 		want(t, "arrived", r.router.take(), "q1:1 maxlen")
 		r.router.hold()
@@ -515,54 +432,69 @@ func TestDeadLetteringResumesAfterATakeover(t *testing.T) {
 		r.router.answer(nil)
 		time.Sleep(6 * time.Second)
 		want(t, "again", r.router.take(), "q1:2 maxlen")
-		if c := r.counts(); c.DeadLetters != 0 {
-			t.Fatalf("Counts = %+v", c)
-		}
+		r.wantDeadLetters(0)
 	})
 }
 
 // A deleted queue disappears for clients at once, but is stored until its dead-lettered messages have arrived.
 func TestForgetWaitsForDeadLetters(t *testing.T) {
 	for name, arrives := range map[string]bool{"until they arrive": true, "until the timeout": false} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, leader.Config{})
-				r.configure(withDLX)
-				at, o := r.attach("a")
-				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
-				r.publish("1", "2")
-				o.take()
-				r.router.hold()
-				request(t, at, settle(1, 1, leader.Reject, 1, 1))
-				want(t, "rejected", r.router.take(), "q1:1 rejected")
-				for range 2 { // as a reconciler does
-					if err := r.engine.Forget(t.Context(), q1); err != nil {
-						t.Fatal(err)
-					}
+		subtest(t, name, func(t *testing.T) {
+			r := newQueue(t, withDLX)
+			at, o := r.connect("a", subscription(1, consumer(1)))
+			r.publish("1", "2")
+			o.take()
+			r.router.hold()
+			request(t, at, settle(1, 1, leader.Reject, 1, 1))
+			want(t, "rejected", r.router.take(), "q1:1 rejected")
+			for range 2 { // as a reconciler does
+				must(t, r.engine.Forget(t.Context(), q1))
+			}
+			request(t, at, subscription(2, consumer(1)))
+			if got := o.take(); !slices.Contains(got, "1:cancelled no such queue") || !slices.Contains(got, "2:subscribed no such queue") {
+				t.Fatalf("got %q", got)
+			}
+			if _, err := r.engine.Counts(t.Context(), q1); !errors.Is(err, leader.ErrNoQueue) {
+				t.Fatalf("Counts: %v", err)
+			}
+			time.Sleep(20 * time.Second)
+			if n := r.messages(); n != 1 {
+				t.Fatalf("%d messages while a dead letter is in flight", n)
+			}
+			if arrives {
+				r.router.answer(nil)
+			} else {
+				time.Sleep(11 * time.Second)
+			}
+			synctest.Wait()
+			r.log.Locked(func(s *queue.State) {
+				if s.Queue(q1) != nil {
+					t.Error("the queue is still there")
 				}
-				request(t, at, leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(1)})
-				if got := o.take(); !slices.Contains(got, "1:cancelled no such queue") || !slices.Contains(got, "2:subscribed no such queue") {
-					t.Fatalf("got %q", got)
-				}
-				if _, err := r.engine.Counts(t.Context(), q1); !errors.Is(err, leader.ErrNoQueue) {
-					t.Fatalf("Counts: %v", err)
-				}
-				time.Sleep(20 * time.Second)
-				if n := r.messages(); n != 1 {
-					t.Fatalf("%d messages while a dead letter is in flight", n)
-				}
-				if arrives {
-					r.router.answer(nil)
-				} else {
-					time.Sleep(11 * time.Second)
-				}
-				synctest.Wait()
-				r.log.Locked(func(s *queue.State) {
-					if s.Queue(q1) != nil {
-						t.Error("the queue is still there")
-					}
-				})
 			})
+		})
+	}
+}
+
+func TestQueueCountingRuleOverridesNodeDefault(t *testing.T) {
+	for _, c := range []struct {
+		node  bool
+		queue queue.Counting
+		want  uint32
+	}{
+		{false, queue.CountByDefault, 0}, {true, queue.CountByDefault, 1},
+		{false, queue.CountReturns, 1}, {true, queue.CountFailures, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t, leader.Config{CountReturns: c.node})
+			r.configure(queue.Settings{Quorum: true, Counting: c.queue})
+			at, o := r.connect("a", subscription(1, consumer(5)))
+			r.publish("1")
+			o.take()
+			request(t, at, settle(1, 1, leader.Requeue, 1, 1))
+			if last := o.lastDelivery(); last.Returned != 1 || last.Failed != c.want {
+				t.Errorf("%+v: returned %d times, failed %d times", c, last.Returned, last.Failed)
+			}
 		})
 	}
 }

@@ -13,8 +13,7 @@ import (
 func TestDemand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		at, _ := r.attach("a")
-		request(t, at, leader.Resumed{})
+		at, _ := r.connect("a")
 		link := consumer(1)
 		link.Priority = -1
 		send := func(rs ...leader.Request) func() { return func() { request(t, at, rs...) } }
@@ -24,8 +23,8 @@ func TestDemand(t *testing.T) {
 			do     func()
 			demand bool
 		}{
-			{"a consumer of priority -1", send(leader.Subscribe{Sub: 1, Queue: q1, Consumer: link}), false},
-			{"a consumer of priority 0", send(leader.Cancel{Sub: 1}, leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(2)}), true},
+			{"a consumer of priority -1", send(subscription(1, link)), false},
+			{"a consumer of priority 0", send(leader.Cancel{Sub: 1}, subscription(2, consumer(2))), true},
 			{"a message that is delivered at once", func() { r.publish("1") }, true},
 			{"the credit is used up", func() { r.publish("2", "3") }, false},
 			{"credit for the backlog only", send(leader.Credit{Sub: 2, Messages: 1}), false},

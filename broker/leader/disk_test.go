@@ -48,14 +48,43 @@ func TestALeaderCountsItsOwnReadsAndWritesByVHost(t *testing.T) {
 
 			r.sendTo(q1+1, plain("early"))
 			counted("before its queue's settings", "", 0, 0)
-			if err := r.engine.Configure(t.Context(), q1+1, queue.Settings{VHost: "other", Name: "q"}); err != nil {
-				t.Fatal(err)
-			}
+			must(t, r.engine.Configure(t.Context(), q1+1, queue.Settings{VHost: "other", Name: "q"}))
 			counted("with them", "other", 0, 1)
 
-			at, _ := r.attach("a")
-			request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: reader(9, from(leader.FromFirst))})
+			r.connect("a", subscription(1, reader(9, from(leader.FromFirst))))
 			counted("delivered", "/", 2, 3)
+		})
+	}
+}
+
+func TestOnlyItsOwnQueueWaitsForACorruptMessage(t *testing.T) {
+	subscribe := func(c leader.Consumer) []leader.Request {
+		return []leader.Request{subscription(1, c)}
+	}
+	for name, requests := range map[string][]leader.Request{
+		"consumer": subscribe(consumer(9)),
+		"stream":   subscribe(reader(9, from(leader.FromFirst))),
+		"get":      {leader.Get{Sub: 1, Queue: q1}, leader.Get{Sub: 1, Queue: q1}, leader.Get{Sub: 1, Queue: q1}},
+	} {
+		subtest(t, name, func(t *testing.T) {
+			r := newRig(t, leader.Config{Log: &coldLog{repairedAt: time.Now().Add(time.Minute)}})
+			r.configure(queue.Settings{Stream: name == "stream"})
+			r.publish("before", "cold", "after")
+			at, out := r.connect("a")
+			request(t, at, requests...)
+			time.Sleep(30 * time.Second)
+			select {
+			case <-r.done:
+				t.Fatal("the engine stopped")
+			default:
+			}
+			early, late := []string{"1:subscribed <nil>", "1:before"}, []string{"1:cold", "1:after"}
+			if name == "get" {
+				early, late = []string{"1:got true before left 2"}, []string{"1:got true cold left 1", "1:got true after left 0"}
+			}
+			want(t, "before the repair", out.take(), early...)
+			time.Sleep(time.Minute)
+			want(t, "after the repair", out.take(), late...)
 		})
 	}
 }

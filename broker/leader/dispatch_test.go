@@ -14,8 +14,7 @@ import (
 func TestDeliversWithinCreditAndInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(2)})
+		at, o := r.connect("a", subscription(1, consumer(2)))
 		r.publish("1", "2", "3", "4")
 		want(t, "two credits", o.take(), "1:subscribed <nil>", "1:1", "1:2")
 		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Ack, Spans: seqs(1, 1)})
@@ -36,9 +35,9 @@ func TestRoundRobinAndPriority(t *testing.T) {
 		high := consumer(1)
 		high.Priority = 5
 		request(t, at, leader.Resumed{},
-			leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(10)},
-			leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(10)},
-			leader.Subscribe{Sub: 3, Queue: q1, Consumer: high})
+			subscription(1, consumer(10)),
+			subscription(2, consumer(10)),
+			subscription(3, high))
 		o.take()
 		r.publish("1", "2", "3", "4", "5")
 		want(t, "the high one first, then in turn", o.take(), "3:1", "1:2", "1:4", "2:3", "2:5")
@@ -49,10 +48,9 @@ func TestRoundRobinAndPriority(t *testing.T) {
 func TestRoundRobinContinuesAcrossPasses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{})
+		at, o := r.connect("a")
 		for sub := range uint64(3) {
-			request(t, at, leader.Subscribe{Sub: sub + 1, Queue: q1, Consumer: consumer(10)})
+			request(t, at, subscription(sub+1, consumer(10)))
 		}
 		o.take()
 		for i := range 9 {
@@ -65,14 +63,13 @@ func TestRoundRobinContinuesAcrossPasses(t *testing.T) {
 func TestRequeuedMessageKeepsItsPositionAndIsFlagged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(2)})
+		at, o := r.connect("a", subscription(1, consumer(2)))
 		r.publish("1", "2", "3")
 		o.take()
 		request(t, at,
 			leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Requeue, Spans: seqs(1, 1)},
 			leader.Settle{Sub: 1, Queue: q1, Number: 2, Answer: leader.Unseen, Spans: seqs(2, 2)},
-			leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(3)})
+			subscription(2, consumer(3)))
 		want(t, "1 was seen, 2 was not", o.take(), "2:subscribed <nil>", "settled 2", "2:1*", "2:2", "2:3")
 	})
 }
@@ -82,10 +79,9 @@ func TestRequeuedMessageKeepsItsPositionAndIsFlagged(t *testing.T) {
 func TestOvertakenUnseenMessageIsFlagged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{},
-			leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(2)},
-			leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(2)})
+		at, o := r.connect("a",
+			subscription(1, consumer(2)),
+			subscription(2, consumer(2)))
 		r.publish("1", "2", "3", "4")
 		want(t, "in turn", o.take(), "1:subscribed <nil>", "2:subscribed <nil>", "1:1", "1:3", "2:2", "2:4")
 		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Unseen, Spans: seqs(1, 3)},
@@ -100,8 +96,7 @@ func TestNothingIsSettledAfterAFailedBatch(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})
 		r.broken = errors.New("the leadership is being handed over")
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(2)})
+		at, o := r.connect("a", subscription(1, consumer(2)))
 		r.publish("1", "2")
 		o.take()
 		log.hold(true)
@@ -120,8 +115,7 @@ func TestNothingIsSettledAfterAFailedBatch(t *testing.T) {
 func TestReleaseRequeuesAndReportsUnused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(2)})
+		at, o := r.connect("a", subscription(1, consumer(2)))
 		r.publish("1", "2")
 		o.take()
 		request(t, at, leader.Release{Sub: 1})
@@ -139,7 +133,7 @@ func TestNoAckIsSettledBeforeItIsSent(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		at, o := r.attach("a")
 		c := leader.Consumer{NoAck: true, Messages: -1, Bytes: 1 << 20}
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: c})
+		request(t, at, leader.Resumed{}, subscription(1, c))
 		r.publish("1", "2", "3")
 		want(t, "all", o.take(), "1:subscribed <nil>", "1:1", "1:2", "1:3")
 		r.log.Locked(func(s *queue.State) {
@@ -153,8 +147,7 @@ func TestNoAckIsSettledBeforeItIsSent(t *testing.T) {
 func TestMarkIsReservedAheadOfDeliveries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(100_000)})
+		_, o := r.connect("a", subscription(1, consumer(100_000)))
 		o.take()
 		for range 100 {
 			var bodies []string
@@ -181,7 +174,7 @@ func TestCancelFollowsPendingNoAckDeliveries(t *testing.T) {
 		r := newRig(t, leader.Config{Log: log})
 		at, o := r.attach("a")
 		c := leader.Consumer{NoAck: true, Messages: -1, Bytes: 1 << 20}
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: c})
+		request(t, at, leader.Resumed{}, subscription(1, c))
 		r.publish("1", "2") // also reserves a Mark
 		o.take()
 		log.hold(true)
@@ -201,8 +194,7 @@ func TestRepeatedRequeueRedeliversOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
+		at, o := r.connect("a", subscription(1, consumer(1)))
 		r.publish("1")
 		o.take()
 		log.hold(true)
@@ -223,8 +215,7 @@ func TestLeaseIsCheckedRightBeforeSending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(2)})
+		at, o := r.connect("a", subscription(1, consumer(2)))
 		r.publish("1")
 		want(t, "with a lease", o.take(), "1:subscribed <nil>", "1:1")
 		asked := 0
@@ -234,7 +225,7 @@ func TestLeaseIsCheckedRightBeforeSending(t *testing.T) {
 		want(t, "the lease is over", o.take())
 		bt, b := r.attach("b")
 		log.leased(nil)
-		request(t, bt, leader.Resumed{}, leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(2)})
+		request(t, bt, leader.Resumed{}, subscription(2, consumer(2)))
 		time.Sleep(time.Second)
 		want(t, "with a lease again, in the order of the consumers", o.take(), "1:2")
 		b.take()

@@ -24,22 +24,18 @@ func TestDrainFollowsTheDeliveriesAndTakesCreditBack(t *testing.T) {
 		"stream":  {queue.Settings{Stream: true}, reader(0, from(leader.FromFirst))},
 		"limited": {queue.Settings{MaxLength: limit(9), Overflow: queue.RejectPublish}, consumer(0)},
 	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, leader.Config{})
-				r.configure(test.settings)
-				r.publish("a", "b", "c")
-				at, o := r.attach("a")
-				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: test.consumer})
-				request(t, at, leader.Credit{Sub: 1, Messages: 1}, leader.Drain{Sub: 1})
-				want(t, "with too little credit", messagesOnly(o.take()), "1:a", "1:drained 0, 2 ready")
-				request(t, at, leader.Credit{Sub: 1, Messages: 5}, leader.Drain{Sub: 1, KeepCredit: true})
-				want(t, "counting", o.take(), "1:b", "1:c", "1:drained 0, 0 ready")
-				request(t, at, leader.Drain{Sub: 1})
-				want(t, "with credit left", o.take(), "1:drained 3, 0 ready")
-				r.publish("d")
-				want(t, "after the drain", o.take())
-			})
+		subtest(t, name, func(t *testing.T) {
+			r := newQueue(t, test.settings)
+			r.publish("a", "b", "c")
+			at, o := r.connect("a", subscription(1, test.consumer))
+			request(t, at, leader.Credit{Sub: 1, Messages: 1}, leader.Drain{Sub: 1})
+			want(t, "with too little credit", messagesOnly(o.take()), "1:a", "1:drained 0, 2 ready")
+			request(t, at, leader.Credit{Sub: 1, Messages: 5}, leader.Drain{Sub: 1, KeepCredit: true})
+			want(t, "counting", o.take(), "1:b", "1:c", "1:drained 0, 0 ready")
+			request(t, at, leader.Drain{Sub: 1})
+			want(t, "with credit left", o.take(), "1:drained 3, 0 ready")
+			r.publish("d")
+			want(t, "after the drain", o.take())
 		})
 	}
 }
@@ -51,8 +47,7 @@ func TestDrainWaitsForTheEndOfAScan(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, leader.Config{})
 			r.publishKeys(append(slices.Repeat([]string{"b"}, 20_000), "a")...)
-			at, o := r.attach("a")
-			request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: c}, leader.Drain{Sub: 1})
+			_, o := r.connect("a", subscription(1, c), leader.Drain{Sub: 1})
 			drained := "1:drained 4, 20000 ready"
 			if c.Browse {
 				drained = "1:drained 4, 0 ready"
@@ -67,8 +62,7 @@ func TestDrainWaitsForByteCreditRequeuesAndTheLease(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})
 		r.publish("a", "b")
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: leader.Consumer{Messages: 5, Bytes: 1}}, leader.Drain{Sub: 1})
+		at, o := r.connect("a", leader.Subscribe{Sub: 1, Queue: q1, Consumer: leader.Consumer{Messages: 5, Bytes: 1}}, leader.Drain{Sub: 1})
 		want(t, "without byte credit", messagesOnly(o.take()), "1:a")
 		log.hold(true)
 		request(t, at, settle(1, 1, leader.Requeue, 1, 1), leader.Credit{Sub: 1, Bytes: 1 << 20})
@@ -85,11 +79,9 @@ func TestDrainWaitsForByteCreditRequeuesAndTheLease(t *testing.T) {
 func TestDrainOfAStandbyOrPausedConsumer(t *testing.T) {
 	for _, settings := range []queue.Settings{{SingleActive: true}, {Paused: true}} {
 		synctest.Test(t, func(t *testing.T) {
-			r := newRig(t, leader.Config{})
-			r.configure(settings)
+			r := newQueue(t, settings)
 			r.publish("a")
-			at, o := r.attach("a")
-			request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(0)}, leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(3)})
+			at, o := r.connect("a", subscription(1, consumer(0)), subscription(2, consumer(3)))
 			o.take()
 			request(t, at, leader.Drain{Sub: 2})
 			want(t, "the drain", o.take(), "2:drained 3, 1 ready")
@@ -101,12 +93,11 @@ func TestDrainOfAStandbyOrPausedConsumer(t *testing.T) {
 func TestCountingDoesNotWaitForByteCredit(t *testing.T) {
 	for stream, c := range map[bool]leader.Consumer{false: consumer(5), true: reader(5, from(leader.FromFirst))} {
 		synctest.Test(t, func(t *testing.T) {
-			r := newRig(t, leader.Config{})
-			r.configure(queue.Settings{Stream: stream})
+			r := newQueue(t, queue.Settings{Stream: stream})
 			r.publish("a", "b")
 			at, o := r.attach("a")
 			c.Bytes = 1
-			request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: c})
+			request(t, at, leader.Resumed{}, subscription(1, c))
 			want(t, "within the byte credit", messagesOnly(o.take()), "1:a")
 			request(t, at, leader.Drain{Sub: 1, KeepCredit: true})
 			want(t, "the count", o.take(), "1:drained 0, 1 ready")

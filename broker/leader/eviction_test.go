@@ -46,29 +46,25 @@ func TestSilentEdgeIsEvicted(t *testing.T) {
 		"its stream broke":              func(_ *rig, at *leader.Attachment) { at.Detach() },
 		"it reattached and went silent": func(r *rig, _ *leader.Attachment) { r.attach("a") },
 	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, leader.Config{})
-				r.configure(queue.Settings{SingleActive: true})
-				at, _ := r.attach("a")
-				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(3)})
-				bt, b := r.attach("b") // never pings, like an older version
-				request(t, bt, leader.Resumed{}, leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(3)})
-				r.publish("1")
-				for range 30 {
-					time.Sleep(leader.PingInterval)
-					request(t, at, leader.Ping{})
-				}
-				silence(r, at)
-				time.Sleep(2 * leader.LeaseDuration)
-				want(t, "while a pings, and for a while after", b.take(), "2:subscribed <nil>, waits")
-				time.Sleep(1100 * time.Millisecond)
-				want(t, "after 4.6 s", b.take(), "2:active true", "2:1*")
+		subtest(t, name, func(t *testing.T) {
+			r := newQueue(t, queue.Settings{SingleActive: true})
+			at, _ := r.connect("a", subscription(1, consumer(3)))
+			bt, b := r.attach("b") // never pings, like an older version
+			request(t, bt, leader.Resumed{}, subscription(2, consumer(3)))
+			r.publish("1")
+			for range 30 {
+				time.Sleep(leader.PingInterval)
+				request(t, at, leader.Ping{})
+			}
+			silence(r, at)
+			time.Sleep(2 * leader.LeaseDuration)
+			want(t, "while a pings, and for a while after", b.take(), "2:subscribed <nil>, waits")
+			time.Sleep(1100 * time.Millisecond)
+			want(t, "after 4.6 s", b.take(), "2:active true", "2:1*")
 
-				at, a := r.attach("a")
-				request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(2), Held: seqs(1, 1), Active: true}, leader.Resumed{})
-				want(t, "a returns", a.take(), "1:active false")
-			})
+			at, a := r.attach("a")
+			request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(2), Held: seqs(1, 1), Active: true}, leader.Resumed{})
+			want(t, "a returns", a.take(), "1:active false")
 		})
 	}
 }
@@ -78,7 +74,7 @@ func TestEvictedConsumersStayRegisteredForAWhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		at, a := r.attach("a")
-		request(t, at, leader.Ping{}, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(3)})
+		request(t, at, leader.Ping{}, leader.Resumed{}, subscription(1, consumer(3)))
 		time.Sleep(5 * time.Second)
 		if !a.got(leader.Evicted{}) {
 			t.Fatal("the edge was not evicted")
@@ -114,26 +110,23 @@ func TestHowLongATakeoverWaits(t *testing.T) {
 		"for a node that has responded, for the grace period":  {nil, true, time.Hour, 5 * time.Second},
 		"for a node that responds and exits, until it exits":   {nil, true, time.Second, time.Second},
 	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, leader.Config{})
-				r.publish("1")
-				synctest.Wait()
-				r.end()
-				began := time.Now()
-				r.start(leader.Config{
-					Edges:         func() []leader.EdgeID { return []leader.EdgeID{{Node: "a", Epoch: 1}} },
-					Announce:      func(context.Context, leader.EdgeID) (bool, error) { return true, c.announce },
-					NetworkStable: func() bool { return c.stable },
-					EdgeGone:      func(leader.EdgeID) bool { return time.Since(began) >= c.exitAfter },
-				})
-				bt, b := r.attach("b")
-				request(t, bt, leader.Resumed{}, leader.Subscribe{Sub: 7, Queue: q1, Consumer: consumer(10)})
-				time.Sleep(c.want - time.Millisecond)
-				want(t, "before", b.take(), "7:subscribed <nil>")
-				time.Sleep(100 * time.Millisecond)
-				want(t, "after", b.take(), "7:1")
+		subtest(t, name, func(t *testing.T) {
+			r := newRig(t, leader.Config{})
+			r.publish("1")
+			synctest.Wait()
+			r.end()
+			began := time.Now()
+			r.start(leader.Config{
+				Edges:         func() []leader.EdgeID { return []leader.EdgeID{{Node: "a", Epoch: 1}} },
+				Announce:      func(context.Context, leader.EdgeID) (bool, error) { return true, c.announce },
+				NetworkStable: func() bool { return c.stable },
+				EdgeGone:      func(leader.EdgeID) bool { return time.Since(began) >= c.exitAfter },
 			})
+			_, b := r.connect("b", subscription(7, consumer(10)))
+			time.Sleep(c.want - time.Millisecond)
+			want(t, "before", b.take(), "7:subscribed <nil>")
+			time.Sleep(100 * time.Millisecond)
+			want(t, "after", b.take(), "7:1")
 		})
 	}
 }
@@ -145,10 +138,8 @@ func TestTakeoverDoesNotWaitForAProcessThatWasReplaced(t *testing.T) {
 		r.changeLeader(resumes, "a")
 		o := &recorder{}
 		at, err := r.engine.Attach(leader.EdgeID{Node: "a", Epoch: 2}, o)
-		if err != nil {
-			t.Fatal(err)
-		}
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
+		must(t, err)
+		request(t, at, leader.Resumed{}, subscription(1, consumer(1)))
 		want(t, "at once", o.take(), "1:subscribed <nil>", "1:1")
 	})
 }

@@ -1,7 +1,6 @@
 package leader_test
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"testing"
@@ -18,11 +17,11 @@ func TestExclusiveConsumer(t *testing.T) {
 		x := consumer(1)
 		x.Exclusive = true
 		request(t, at, leader.Resumed{},
-			leader.Subscribe{Sub: 1, Queue: q1, Consumer: x},
-			leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(1)},
+			subscription(1, x),
+			subscription(2, consumer(1)),
 			leader.Cancel{Sub: 1},
-			leader.Subscribe{Sub: 3, Queue: q1, Consumer: consumer(1)},
-			leader.Subscribe{Sub: 4, Queue: q1, Consumer: x})
+			subscription(3, consumer(1)),
+			subscription(4, x))
 		want(t, "exclusive", o.take(), "1:subscribed <nil>", "2:subscribed queue in exclusive use", "1:cancelled <nil>",
 			"3:subscribed <nil>", "4:subscribed queue in exclusive use")
 	})
@@ -34,19 +33,13 @@ func TestTakeoverKeepsExclusiveConsumers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.publish("1", "2")
-		synctest.Wait()
-		r.end()
-		r.start(leader.Config{
-			Edges:    func() []leader.EdgeID { return []leader.EdgeID{{Node: "a", Epoch: 1}} },
-			Announce: func(context.Context, leader.EdgeID) (bool, error) { return true, nil },
-		})
+		r.changeLeader(resumes, "a")
 		x := consumer(5)
 		x.Exclusive = true
-		bt, b := r.attach("b")
-		request(t, bt, leader.Resumed{},
-			leader.Subscribe{Sub: 1, Queue: q1, Consumer: x},
-			leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(5)},
-			leader.Subscribe{Sub: 3, Queue: q1, Consumer: x}, leader.Release{Sub: 3},
+		_, b := r.connect("b",
+			subscription(1, x),
+			subscription(2, consumer(5)),
+			subscription(3, x), leader.Release{Sub: 3},
 			leader.Get{Sub: 4, Queue: q1})
 		want(t, "before a has resumed", b.take(), "2:subscribed <nil>")
 		sealed := make(chan error, 1)
@@ -77,13 +70,11 @@ func TestLateExclusiveConsumerIsCanceled(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		x := consumer(5)
 		x.Exclusive = true
-		at, _ := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: x})
+		at, _ := r.connect("a", subscription(1, x))
 		synctest.Wait()
 		at.Detach()
 		time.Sleep(6 * time.Second)
-		bt, b := r.attach("b")
-		request(t, bt, leader.Resumed{}, leader.Subscribe{Sub: 2, Queue: q1, Consumer: x})
+		_, b := r.connect("b", subscription(2, x))
 		want(t, "after the grace period", b.take(), "2:subscribed <nil>")
 		at, a := r.attach("a")
 		request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: x}, leader.Resumed{})

@@ -16,8 +16,7 @@ var withDLX = queue.Settings{DeadLetters: true, DeadLetterExchange: "dlx"}
 // A message expires on time at any position in the queue, even without consumers.
 func TestMessagesExpireAtAnyPosition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(withDLX)
+		r := newQueue(t, withDLX)
 		r.send(plain("1"), withTTL("2", 5*time.Second), withTTL("3", time.Second), plain("4"), withTTL("5", 3*time.Second))
 		time.Sleep(900 * time.Millisecond)
 		want(t, "before the first deadline", r.router.take())
@@ -35,10 +34,9 @@ func TestMessagesExpireAtAnyPosition(t *testing.T) {
 
 func TestQueueTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
 		s := withDLX
 		s.MessageTTL = limit(1000)
-		r.configure(s)
+		r := newQueue(t, s)
 		r.send(plain("1"), withTTL("2", 200*time.Millisecond), withTTL("3", time.Hour))
 		time.Sleep(300 * time.Millisecond)
 		r.publish("4")
@@ -47,17 +45,14 @@ func TestQueueTTL(t *testing.T) {
 		want(t, "the queue's", r.router.take(), "q1:1 expired", "q1:3 expired")
 		time.Sleep(300 * time.Millisecond)
 		want(t, "the last", r.router.take(), "q1:4 expired")
-		if n := r.messages(); n != 0 {
-			t.Fatalf("%d messages left", n)
-		}
+		r.wantMessages(0)
 	})
 }
 
 // A changed TTL applies to the existing messages.
 func TestQueueTTLChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(withDLX)
+		r := newQueue(t, withDLX)
 		r.send(plain("1"), withTTL("2", time.Hour))
 		time.Sleep(2 * time.Second)
 		s := withDLX
@@ -75,39 +70,31 @@ func TestQueueTTLChanges(t *testing.T) {
 		want(t, "none: 3 stays", r.router.take())
 		time.Sleep(time.Second)
 		want(t, "a per-message TTL still applies", r.router.take(), "q1:4 expired")
-		if n := r.messages(); n != 1 {
-			t.Fatalf("%d messages left", n)
-		}
+		r.wantMessages(1)
 	})
 }
 
 // A message with a TTL of 0 reaches only a consumer that is already waiting.
 func TestTTLZero(t *testing.T) {
 	for name, s := range map[string]queue.Settings{"of the message": {}, "of the queue": {MessageTTL: limit(0)}} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, leader.Config{})
-				r.configure(s)
-				at, o := r.attach("a")
-				request(t, at, leader.Resumed{})
-				r.send(withTTL("1", 0))
-				request(t, at, leader.Get{Sub: 9, Queue: q1}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
-				want(t, "no consumer waited for 1", o.take(), "9:got false  left 0", "1:subscribed <nil>")
-				r.send(withTTL("2", 0), withTTL("3", 0))
-				want(t, "one credit", o.take(), "1:2")
-				request(t, at, leader.Credit{Sub: 1, Messages: 1})
-				want(t, "3 has expired", o.take())
-				if c := r.counts(); c.Ready != 0 || c.Unacked != 1 {
-					t.Fatalf("Counts = %+v", c)
-				}
-				r.send(withTTL("4", 0))
-				want(t, "4 is in time", o.take(), "1:4")
-				request(t, at, leader.Credit{Sub: 1, Messages: 2}, settle(1, 1, leader.Requeue, 2, 2), settle(1, 2, leader.Unseen, 4, 4))
-				want(t, "requeued messages expire", o.take(), "settled 2")
-				if n := r.messages(); n != 0 {
-					t.Fatalf("%d messages left", n)
-				}
-			})
+		subtest(t, name, func(t *testing.T) {
+			r := newQueue(t, s)
+			at, o := r.connect("a")
+			r.send(withTTL("1", 0))
+			request(t, at, leader.Get{Sub: 9, Queue: q1}, subscription(1, consumer(1)))
+			want(t, "no consumer waited for 1", o.take(), "9:got false  left 0", "1:subscribed <nil>")
+			r.send(withTTL("2", 0), withTTL("3", 0))
+			want(t, "one credit", o.take(), "1:2")
+			request(t, at, leader.Credit{Sub: 1, Messages: 1})
+			want(t, "3 has expired", o.take())
+			if c := r.counts(); c.Ready != 0 || c.Unacked != 1 {
+				t.Fatalf("Counts = %+v", c)
+			}
+			r.send(withTTL("4", 0))
+			want(t, "4 is in time", o.take(), "1:4")
+			request(t, at, leader.Credit{Sub: 1, Messages: 2}, settle(1, 1, leader.Requeue, 2, 2), settle(1, 2, leader.Unseen, 4, 4))
+			want(t, "requeued messages expire", o.take(), "settled 2")
+			r.wantMessages(0)
 		})
 	}
 }
@@ -117,8 +104,7 @@ func TestExpiryWaitsBrieflyForTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(10)})
+		_, o := r.connect("a", subscription(1, consumer(10)))
 		o.take()
 		log.leased(never)
 		r.send(withTTL("1", 0))
@@ -142,12 +128,10 @@ func TestExpiryWaitsBrieflyForTheLease(t *testing.T) {
 // An unacknowledged message does not expire until it is requeued.
 func TestUnackedMessagesExpireWhenRequeued(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
 		s := withDLX
 		s.MessageTTL = limit(10_000)
-		r.configure(s)
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(4)})
+		r := newQueue(t, s)
+		at, o := r.connect("a", subscription(1, consumer(4)))
 		r.send(withTTL("1", time.Second), plain("2"), plain("3"), withTTL("4", time.Second))
 		want(t, "all", o.take(), "1:subscribed <nil>", "1:1", "1:2", "1:3", "1:4")
 		time.Sleep(5 * time.Second)
@@ -157,24 +141,20 @@ func TestUnackedMessagesExpireWhenRequeued(t *testing.T) {
 		want(t, "2 expires after its requeue", r.router.take(), "q1:2 expired")
 		request(t, at, leader.Release{Sub: 1})
 		want(t, "3 was held for long", r.router.take(), "q1:3 expired")
-		if n := r.messages(); n != 0 {
-			t.Fatalf("%d messages left", n)
-		}
+		r.wantMessages(0)
 	})
 }
 
 // A new leader expires overdue messages before it delivers any.
 func TestExpiryContinuesAfterATakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(withDLX)
+		r := newQueue(t, withDLX)
 		r.send(withTTL("1", time.Second), withTTL("2", 10*time.Second), plain("3"))
 		want(t, "in time", r.router.take())
 		r.end()
 		time.Sleep(2 * time.Second)
 		r.start(leader.Config{})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
+		at, o := r.connect("a", subscription(1, consumer(1)))
 		want(t, "2 is the first that is left", o.take(), "1:subscribed <nil>", "1:2")
 		want(t, "1 has expired", r.router.take(), "q1:1 expired")
 		r.changeLeader(resumes, "a")
@@ -190,9 +170,8 @@ func TestExpiryContinuesAfterATakeover(t *testing.T) {
 // More messages expire at once than one scan step covers.
 func TestABacklogExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
 		s := queue.Settings{MessageTTL: limit(1000)}
-		r.configure(s)
+		r := newQueue(t, s)
 		const batches, each = 40, 1000
 		for i := range batches {
 			list := make([]queue.Message, each)
@@ -208,9 +187,7 @@ func TestABacklogExpires(t *testing.T) {
 			t.Fatalf("Counts = %+v", c)
 		}
 		time.Sleep(1100 * time.Millisecond)
-		if n := r.messages(); n != 0 {
-			t.Fatalf("%d messages left", n)
-		}
+		r.wantMessages(0)
 	})
 }
 
@@ -225,15 +202,49 @@ func TestNothingExpiresBeforeTheQueueIsConfigured(t *testing.T) {
 		r.send(withTTL("delayed", 10*time.Millisecond), withTTL("read", 10*time.Millisecond))
 		time.Sleep(5 * time.Second)
 		want(t, "not configured", r.router.take())
-		if n := r.messages(); n != 2 {
-			t.Fatalf("%d messages", n)
-		}
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Get{Sub: 1, Queue: q1})
+		r.wantMessages(2)
+		at, o := r.connect("a", leader.Get{Sub: 1, Queue: q1})
 		want(t, "basic.get expires nothing", o.take(), "1:got true delayed left 1")
 		request(t, at, settle(1, 1, leader.Requeue, 1, 1))
 		synctest.Wait()
 		r.configure(queue.Settings{Delays: "x"})
 		want(t, "configured", r.router.take(), "q1:delayed expired", "q1:read expired")
+	})
+}
+
+// futureRig has a queue with a TTL of 1 s, whose first message was stored by a clock that was two hours ahead.
+func futureRig(t *testing.T) *rig {
+	s := withDLX
+	s.MessageTTL = limit(1000)
+	r := newQueue(t, s)
+	synctest.Wait()
+	r.log.Clock = func() time.Time { return time.Now().Add(2 * time.Hour) }
+	r.publish("1")
+	synctest.Wait()
+	r.log.Clock = nil
+	return r
+}
+
+func TestAnEntryFromTheFutureDoesNotStopExpiry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := futureRig(t)
+		time.Sleep(900 * time.Millisecond)
+		r.publish("2")
+		want(t, "within the TTL", r.router.take())
+		time.Sleep(200 * time.Millisecond)
+		want(t, "after the first TTL", r.router.take(), "q1:1 expired")
+		time.Sleep(time.Second)
+		want(t, "after the second", r.router.take(), "q1:2 expired")
+	})
+}
+
+func TestARequeuedEntryFromTheFutureExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := futureRig(t)
+		at, o := r.connect("a", subscription(1, consumer(1)))
+		want(t, "deliveries", o.take(), "1:subscribed <nil>", "1:1")
+		time.Sleep(2 * time.Second)
+		request(t, at, leader.Release{Sub: 1})
+		want(t, "after the requeue", r.router.take(), "q1:1 expired")
 	})
 }

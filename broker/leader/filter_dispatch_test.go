@@ -121,23 +121,21 @@ func TestAScanThatIsBehindLosesNoMessage(t *testing.T) {
 		"length limit": {MaxLength: limit(1)},
 		"TTL of 0":     {MessageTTL: limit(0)},
 	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				g := newEdgeRig(t, nil, settings)
-				g.consumeFiltered(1, 999, "color = 'r'")
-				g.publishColored("r")
-				g.expect("the first message reserves the others", "1:r")
-				for sub := range uint64(50) {
-					g.consumeFiltered(2+sub, 1, "color = 'none'")
-				}
-				g.publishColored(strings.Repeat("r b ", 200))
-				if got := len(g.deliveries()); got != 200 {
-					t.Errorf("the waiting consumer got %d of its 200 messages", got)
-				}
-				if left := g.counts().Ready; left > 1 {
-					t.Errorf("%d unselected messages are left", left)
-				}
-			})
+		subtest(t, name, func(t *testing.T) {
+			g := newEdgeRig(t, nil, settings)
+			g.consumeFiltered(1, 999, "color = 'r'")
+			g.publishColored("r")
+			g.expect("the first message reserves the others", "1:r")
+			for sub := range uint64(50) {
+				g.consumeFiltered(2+sub, 1, "color = 'none'")
+			}
+			g.publishColored(strings.Repeat("r b ", 200))
+			if got := len(g.deliveries()); got != 200 {
+				t.Errorf("the waiting consumer got %d of its 200 messages", got)
+			}
+			if left := g.counts().Ready; left > 1 {
+				t.Errorf("%d unselected messages are left", left)
+			}
 		})
 	}
 }

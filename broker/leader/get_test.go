@@ -27,29 +27,27 @@ func TestAbandonedGetTakesNoMessage(t *testing.T) {
 		},
 	}
 	for name, leave := range leave {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				log := &slowLog{}
-				r := newRig(t, leader.Config{Log: log})
-				at, _ := r.attach("a")
-				log.leased(never)
-				request(t, at, leader.Resumed{}, leader.Get{Sub: 1, Queue: q1})
-				synctest.Wait()
-				at2, o2 := leave(r, at)
-				synctest.Wait()
-				r.publish("1", "2")
-				log.leased(nil)
+		subtest(t, name, func(t *testing.T) {
+			log := &slowLog{}
+			r := newRig(t, leader.Config{Log: log})
+			at, _ := r.attach("a")
+			log.leased(never)
+			request(t, at, leader.Resumed{}, leader.Get{Sub: 1, Queue: q1})
+			synctest.Wait()
+			at2, o2 := leave(r, at)
+			synctest.Wait()
+			r.publish("1", "2")
+			log.leased(nil)
+			time.Sleep(time.Second)
+			if at2 != nil {
+				want(t, "the one that waits", o2.take(), "1:got true 1 left 1")
+				request(t, at2, leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Requeue, Spans: seqs(1, 1)})
 				time.Sleep(time.Second)
-				if at2 != nil {
-					want(t, "the one that waits", o2.take(), "1:got true 1 left 1")
-					request(t, at2, leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Requeue, Spans: seqs(1, 1)})
-					time.Sleep(time.Second)
-				}
-				c, err := r.engine.Counts(t.Context(), q1)
-				if err != nil || c.Ready != 2 || c.Unacked != 0 {
-					t.Fatalf("Counts = %+v, %v", c, err)
-				}
-			})
+			}
+			c, err := r.engine.Counts(t.Context(), q1)
+			if err != nil || c.Ready != 2 || c.Unacked != 0 {
+				t.Fatalf("Counts = %+v, %v", c, err)
+			}
 		})
 	}
 }
@@ -61,9 +59,7 @@ func TestWaitingGetIsCanceledWhenItsQueueIsDeleted(t *testing.T) {
 		at, o := r.attach("a")
 		log.leased(never)
 		request(t, at, leader.Resumed{}, leader.Get{Sub: 1, Queue: q1})
-		if err := r.engine.Forget(t.Context(), q1); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.engine.Forget(t.Context(), q1))
 		want(t, "after the deletion", o.take(), "1:cancelled no such queue")
 	})
 }

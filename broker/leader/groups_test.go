@@ -32,14 +32,7 @@ func keyed(body string) queue.Message {
 	return m
 }
 
-func (r *rig) publishKeyed(bodies string) {
-	var list []queue.Message
-	for body := range strings.FieldsSeq(bodies) {
-		list = append(list, keyed(body))
-	}
-	r.send(list...)
-	synctest.Wait()
-}
+func (r *rig) publishKeyed(bodies string) { r.publishKeys(strings.Fields(bodies)...) }
 
 // groupRig is a queue that is grouped by routing key, with one edge.
 type groupRig struct {
@@ -102,9 +95,7 @@ func (g *groupRig) groupStats() leader.GroupStats {
 	g.t.Helper()
 	synctest.Wait()
 	list, err := g.engine.These(g.t.Context(), []queue.ID{q1})
-	if err != nil {
-		g.t.Fatal(err)
-	}
+	must(g.t, err)
 	return list[0].GroupStats
 }
 

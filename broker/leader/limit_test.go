@@ -14,10 +14,7 @@ import (
 // After a confirm, a client sees only the newest messages, up to the limit.
 func TestMaxLengthDropsTheHead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		s := withDLX
-		s.MaxLength = limit(3)
-		r.configure(s)
+		r := newQueue(t, overflowingAt(3))
 		for i := range 10 {
 			r.publish(fmt.Sprint(i))
 			if c := r.counts(); c.Ready != min(uint64(i)+1, 3) {
@@ -25,8 +22,7 @@ func TestMaxLengthDropsTheHead(t *testing.T) {
 			}
 		}
 		want(t, "the oldest are dropped", r.router.take(), "q1:0 maxlen", "q1:1 maxlen", "q1:2 maxlen", "q1:3 maxlen", "q1:4 maxlen", "q1:5 maxlen", "q1:6 maxlen")
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{})
+		at, o := r.connect("a")
 		r.publish("10", "11")
 		request(t, at, leader.Get{Sub: 1, Queue: q1, NoAck: true})
 		want(t, "a get finds the oldest that is left", o.take(), "1:got true 9 left 2")
@@ -36,12 +32,8 @@ func TestMaxLengthDropsTheHead(t *testing.T) {
 // Unacknowledged messages do not count, and a waiting consumer is served before the limit applies.
 func TestMaxLengthCountsOnlyReadyMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		s := withDLX
-		s.MaxLength = limit(2)
-		r.configure(s)
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(3)})
+		r := newQueue(t, overflowingAt(2))
+		at, o := r.connect("a", subscription(1, consumer(3)))
 		o.take()
 		r.publish("1", "2", "3", "4", "5", "6")
 		want(t, "three credits", o.take(), "1:1", "1:2", "1:3")
@@ -60,8 +52,7 @@ func TestMaxLengthBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.publish(strings.Repeat("a", 40), strings.Repeat("b", 40))
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
+		at, o := r.connect("a", subscription(1, consumer(1)))
 		o.take()
 		r.changeLeader(resumes, "a")
 		at, _ = r.attach("a")
@@ -102,52 +93,45 @@ func TestMaxLengthChanges(t *testing.T) {
 		if c := r.counts(); c.Ready != 0 {
 			t.Fatalf("Counts = %+v", c)
 		}
-		if n := r.messages(); n != 0 {
-			t.Fatalf("%d messages left", n)
-		}
+		r.wantMessages(0)
 	})
 }
 
 // With reject-publish, only ready messages count, so a delivery frees capacity at once.
 func TestRejectPublishExcludesUnackedMessages(t *testing.T) {
 	for name, s := range map[string]queue.Settings{"messages": {MaxLength: limit(2)}, "bytes": {MaxLengthBytes: limit(2)}} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, leader.Config{})
-				s.Overflow = queue.RejectPublish
-				r.configure(s)
-				at, o := r.attach("a")
-				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
-				refused := func(list ...queue.Message) string { defer synctest.Wait(); return fmt.Sprint(r.send(list...)) }
-				if got := refused(plain("1"), plain("2"), plain("3")); got != "[2]" {
-					t.Fatalf("refused %s: the consumer had nothing yet", got)
-				}
-				want(t, "1", o.take(), "1:subscribed <nil>", "1:1")
-				if got := refused(plain("4"), plain("5")); got != "[1]" {
-					t.Fatalf("refused %s: 1 is held", got)
-				}
-				request(t, at, settle(1, 1, leader.Ack, 1, 1))
-				want(t, "acknowledged", o.take(), "settled 1")
-				if got := refused(plain("6")); got != "[0]" {
-					t.Fatalf("refused %s: 2 and 4 are ready", got)
-				}
-				request(t, at, leader.Credit{Sub: 1, Messages: 1})
-				want(t, "2", o.take(), "1:2")
-				request(t, at, settle(1, 2, leader.Requeue, 2, 2))
-				o.take()
-				if got := refused(plain("7")); got != "[0]" {
-					t.Fatalf("refused %s: 2 is back", got)
-				}
-				request(t, at, leader.Get{Sub: 2, Queue: q1})
-				want(t, "a get", o.take(), "2:got true 2* left 1")
-				r.changeLeader(resumes, "a")
-				at, _ = r.attach("a")
-				request(t, at, leader.Resumed{}) // the edge no longer holds message 2
-				synctest.Wait()
-				if got := refused(plain("8")); got != "[0]" {
-					t.Fatalf("refused %s: nothing is held at the next leader", got)
-				}
-			})
+		subtest(t, name, func(t *testing.T) {
+			s.Overflow = queue.RejectPublish
+			r := newQueue(t, s)
+			at, o := r.connect("a", subscription(1, consumer(1)))
+			refused := func(list ...queue.Message) string { defer synctest.Wait(); return fmt.Sprint(r.send(list...)) }
+			if got := refused(plain("1"), plain("2"), plain("3")); got != "[2]" {
+				t.Fatalf("refused %s: the consumer had nothing yet", got)
+			}
+			want(t, "1", o.take(), "1:subscribed <nil>", "1:1")
+			if got := refused(plain("4"), plain("5")); got != "[1]" {
+				t.Fatalf("refused %s: 1 is held", got)
+			}
+			request(t, at, settle(1, 1, leader.Ack, 1, 1))
+			want(t, "acknowledged", o.take(), "settled 1")
+			if got := refused(plain("6")); got != "[0]" {
+				t.Fatalf("refused %s: 2 and 4 are ready", got)
+			}
+			request(t, at, leader.Credit{Sub: 1, Messages: 1})
+			want(t, "2", o.take(), "1:2")
+			request(t, at, settle(1, 2, leader.Requeue, 2, 2))
+			o.take()
+			if got := refused(plain("7")); got != "[0]" {
+				t.Fatalf("refused %s: 2 is back", got)
+			}
+			request(t, at, leader.Get{Sub: 2, Queue: q1})
+			want(t, "a get", o.take(), "2:got true 2* left 1")
+			r.changeLeader(resumes, "a")
+			at, _ = r.connect("a") // the edge no longer holds message 2
+			synctest.Wait()
+			if got := refused(plain("8")); got != "[0]" {
+				t.Fatalf("refused %s: nothing is held at the next leader", got)
+			}
 		})
 	}
 }
@@ -157,8 +141,7 @@ func TestUnackedTotalsAreCommittedBeforeDelivery(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})
 		r.configure(queue.Settings{MaxLength: limit(1), Overflow: queue.RejectPublish})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(5)})
+		_, o := r.connect("a", subscription(2, consumer(5)))
 		r.publish("1")
 		want(t, "the first delivery", o.take(), "2:subscribed <nil>", "2:1")
 		log.hold(true)
@@ -175,8 +158,7 @@ func TestDeferredDeliveryNeedsTheLease(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})
 		r.configure(queue.Settings{MaxLength: limit(1), Overflow: queue.RejectPublish})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(5)})
+		_, o := r.connect("a", subscription(2, consumer(5)))
 		r.publish("1")
 		want(t, "the first delivery", o.take(), "2:subscribed <nil>", "2:1")
 		log.hold(true)
@@ -197,8 +179,7 @@ func TestDeliveriesStayOrderedWhenTheLimitIsRemoved(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})
 		r.configure(queue.Settings{MaxLength: limit(10), Overflow: queue.RejectPublish})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(5)})
+		_, o := r.connect("a", subscription(1, consumer(5)))
 		r.publish("0")
 		want(t, "the numbers are reserved", o.take(), "1:subscribed <nil>", "1:0")
 		log.hold(true)
@@ -213,9 +194,7 @@ func TestDeliveriesStayOrderedWhenTheLimitIsRemoved(t *testing.T) {
 		want(t, "after the limit is removed", o.take())
 		log.hold(false)
 		want(t, "in order", o.take(), "1:1", "1:2")
-		if err := <-configured; err != nil {
-			t.Fatal(err)
-		}
+		must(t, <-configured)
 		r.publish("3")
 		want(t, "no commit is waited for", o.take(), "1:3")
 	})

@@ -19,13 +19,11 @@ func modify(number uint64, a leader.Answer, returned uint32, m leader.Modificati
 
 func TestAnnotationsReachTheDeadLetter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{DeadLetters: true, DeliveryLimit: limit(0)})
+		r := newQueue(t, queue.Settings{DeadLetters: true, DeliveryLimit: limit(0)})
 		routed := make(chan leader.Dead, 1)
 		r.router.later = func(d leader.Dead, done func(error)) { routed <- d; done(nil) }
 		r.publish("a")
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(9)})
+		at, o := r.connect("a", subscription(1, consumer(9)))
 		o.take()
 		request(t, at, modify(1, leader.Requeue, 0, leader.Modification{Annotations: []byte("first")}))
 		want(t, "a requeue that does not count against the limit", messagesOnly(o.take()), "1:a*")
@@ -42,8 +40,7 @@ func TestAnnotationsBeyondTheQueuesLimitAreCounted(t *testing.T) {
 		var dropped atomic.Uint64
 		r := newRig(t, leader.Config{DroppedAnnotations: &dropped})
 		r.publish(slices.Repeat([]string{"m"}, fit+2)...)
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(fit + 2)})
+		at, o := r.connect("a", subscription(1, consumer(fit+2)))
 		o.take()
 		m := &leader.Modification{Annotations: make([]byte, queue.MaxAnnotationBytes)}
 		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Requeue, Spans: seqs(1, fit+2), Modification: m})
@@ -58,11 +55,9 @@ func TestTheTimeOfRedeliveryReplacesTheRetryPolicy(t *testing.T) {
 	for _, settings := range []queue.Settings{{}, {MaxPriority: 5}, retrying(queue.RetryAll)} {
 		for _, wait := range []time.Duration{100 * time.Millisecond, time.Hour} {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, leader.Config{})
-				r.configure(settings)
+				r := newQueue(t, settings)
 				r.publish("a")
-				at, o := r.attach("a")
-				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(9)})
+				at, o := r.connect("a", subscription(1, consumer(9)))
 				o.take()
 				request(t, at, modify(1, leader.Fail, 0, leader.Modification{NotBefore: time.Now().Add(wait).UnixMilli()}))
 				r.publish("b")

@@ -36,7 +36,7 @@ func TestBrowsingChangesNothing(t *testing.T) {
 		at, o := r.attach("a")
 		c := consumer(2)
 		c.Tag = "c"
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: c})
+		request(t, at, leader.Resumed{}, subscription(1, c))
 		r.publish("one", "two", "three", "four", "five")
 		want(t, "two", o.take(), "1:subscribed <nil>", "1:one", "1:two")
 		request(t, at, settle(1, 1, leader.Requeue, 1, 1), leader.Credit{Sub: 1, Messages: 1}) // causes a redelivery
@@ -67,42 +67,36 @@ func TestBrowsingChangesNothing(t *testing.T) {
 
 func TestStatisticsReportTheOldestMessages(t *testing.T) {
 	for name, s := range map[string]queue.Settings{"plain": {}, "with priorities": {MaxPriority: 5}} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, leader.Config{})
-				r.configure(s)
-				began := time.Now()
-				for i := range 4 {
-					r.send(withPriority(fmt.Sprint(i+1), uint8(i)))
-					time.Sleep(time.Second)
+		subtest(t, name, func(t *testing.T) {
+			r := newQueue(t, s)
+			began := time.Now()
+			for i := range 4 {
+				r.send(withPriority(fmt.Sprint(i+1), uint8(i)))
+				time.Sleep(time.Second)
+			}
+			ages := func(what string, ready, unacked time.Duration) {
+				t.Helper()
+				these, err := r.engine.These(t.Context(), []queue.ID{q1})
+				must(t, err)
+				c := these[0]
+				if r := c.OldestReady.Sub(began); (r != ready && !c.OldestReady.IsZero()) || c.OldestReady.IsZero() != (ready < 0) {
+					t.Errorf("%s: the oldest ready message came after %v, want %v", what, r, ready)
 				}
-				ages := func(what string, ready, unacked time.Duration) {
-					t.Helper()
-					these, err := r.engine.These(t.Context(), []queue.ID{q1})
-					if err != nil {
-						t.Fatal(err)
-					}
-					c := these[0]
-					if r := c.OldestReady.Sub(began); (r != ready && !c.OldestReady.IsZero()) || c.OldestReady.IsZero() != (ready < 0) {
-						t.Errorf("%s: the oldest ready message came after %v, want %v", what, r, ready)
-					}
-					if u := c.OldestUnacked.Sub(began); (u != unacked && !c.OldestUnacked.IsZero()) || c.OldestUnacked.IsZero() != (unacked < 0) {
-						t.Errorf("%s: the oldest unacknowledged message came after %v, want %v", what, u, unacked)
-					}
+				if u := c.OldestUnacked.Sub(began); (u != unacked && !c.OldestUnacked.IsZero()) || c.OldestUnacked.IsZero() != (unacked < 0) {
+					t.Errorf("%s: the oldest unacknowledged message came after %v, want %v", what, u, unacked)
 				}
-				ages("no consumer", 0, -1)
-				at, o := r.attach("a")
-				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
-				o.take()
-				if s.MaxPriority > 0 {
-					ages("the youngest is delivered", 0, 3*time.Second)
-				} else {
-					ages("the oldest is delivered", time.Second, 0)
-				}
-				request(t, at, leader.Credit{Sub: 1, Messages: 9})
-				o.take()
-				ages("all are delivered", -1, 0)
-			})
+			}
+			ages("no consumer", 0, -1)
+			at, o := r.connect("a", subscription(1, consumer(1)))
+			o.take()
+			if s.MaxPriority > 0 {
+				ages("the youngest is delivered", 0, 3*time.Second)
+			} else {
+				ages("the oldest is delivered", time.Second, 0)
+			}
+			request(t, at, leader.Credit{Sub: 1, Messages: 9})
+			o.take()
+			ages("all are delivered", -1, 0)
 		})
 	}
 }
@@ -110,8 +104,7 @@ func TestStatisticsReportTheOldestMessages(t *testing.T) {
 func TestOldestOfManyUnackedMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1 << 20)})
+		at, o := r.connect("a", subscription(1, consumer(1<<20)))
 		r.publish("1")
 		time.Sleep(time.Second)
 		second := time.Now()
@@ -150,10 +143,7 @@ func TestBrowseScanIsBounded(t *testing.T) {
 
 func TestPendingDeadLettersCanBeSeenAndDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		s := withDLX
-		s.MaxLength = limit(1)
-		r.configure(s)
+		r := newQueue(t, overflowingAt(1))
 		r.router.answer(errors.New("no room"))
 		r.publish("1", "2", "3")
 		r.router.take()
@@ -173,10 +163,7 @@ func TestPendingDeadLettersCanBeSeenAndDropped(t *testing.T) {
 // A client repeats a move after a timeout. The message is neither moved twice nor also sent to its normal target.
 func TestPendingDeadLettersAreMovedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		s := withDLX
-		s.MaxLength = limit(1)
-		r.configure(s)
+		r := newQueue(t, overflowingAt(1))
 		r.router.answer(errors.New("no room"))
 		r.publish("1", "2")
 		r.router.take()
@@ -206,25 +193,21 @@ func TestPendingDeadLettersAreMovedOnce(t *testing.T) {
 
 func TestSingleMessagesAreDropped(t *testing.T) {
 	for name, s := range map[string]queue.Settings{"plain": {}, "with a TTL": {MessageTTL: limit(60_000)}, "with priorities": {MaxPriority: 5}, "that dead-letters": withDLX} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, leader.Config{})
-				r.configure(s)
-				at, o := r.attach("a")
-				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
-				r.publish("1", "2", "3", "4", "5", "6")
-				want(t, "one", o.take(), "1:subscribed <nil>", "1:1")
-				done, err := r.engine.Operate(t.Context(), q1, leader.Operation{Numbers: []uint64{5, 1, 2, 5, 9}})
-				if err != nil || done != (leader.Operated{Done: 2, Held: 1}) {
-					t.Fatalf("%+v, %v", done, err)
-				}
-				if c := r.counts(); c.Ready != 3 || c.Unacked != 1 {
-					t.Errorf("%+v", c)
-				}
-				request(t, at, leader.Credit{Sub: 1, Messages: 9})
-				want(t, "remaining messages", o.take(), "1:3", "1:4", "1:6")
-				want(t, "nothing is dead-lettered", r.router.take())
-			})
+		subtest(t, name, func(t *testing.T) {
+			r := newQueue(t, s)
+			at, o := r.connect("a", subscription(1, consumer(1)))
+			r.publish("1", "2", "3", "4", "5", "6")
+			want(t, "one", o.take(), "1:subscribed <nil>", "1:1")
+			done, err := r.engine.Operate(t.Context(), q1, leader.Operation{Numbers: []uint64{5, 1, 2, 5, 9}})
+			if err != nil || done != (leader.Operated{Done: 2, Held: 1}) {
+				t.Fatalf("%+v, %v", done, err)
+			}
+			if c := r.counts(); c.Ready != 3 || c.Unacked != 1 {
+				t.Errorf("%+v", c)
+			}
+			request(t, at, leader.Credit{Sub: 1, Messages: 9})
+			want(t, "remaining messages", o.take(), "1:3", "1:4", "1:6")
+			want(t, "nothing is dead-lettered", r.router.take())
 		})
 	}
 }
@@ -233,47 +216,43 @@ func TestSingleMessagesAreDropped(t *testing.T) {
 // to its position.
 func TestSingleMessagesAreMoved(t *testing.T) {
 	for name, s := range map[string]queue.Settings{"plain": {}, "with a TTL": {MessageTTL: limit(60_000)}, "with priorities": {MaxPriority: 5}} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, leader.Config{})
-				r.configure(s)
-				r.publish("1", "2", "3", "4")
-				r.router.hold()
-				results := make(chan leader.Operated, 1)
-				move := func(numbers ...uint64) {
-					go func() {
-						done, err := r.engine.Operate(t.Context(), q1, leader.Operation{Numbers: numbers, To: &leader.Destination{Queue: "q2"}})
-						if err != nil {
-							t.Error(err)
-						}
-						results <- done
-					}()
-				}
-				move(1, 3)
-				want(t, "in flight", r.router.take(), "q1:1 Reason(0)", "q1:3 Reason(0)")
-				at, o := r.attach("a")
-				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
-				want(t, "another", o.take(), "1:subscribed <nil>", "1:2")
-				if n := r.messages(); n != 4 {
-					t.Fatalf("%d messages before any is safe", n)
-				}
-				r.router.answer(errors.New("full"))
-				if done := <-results; done != (leader.Operated{Failed: 2, Cause: "full"}) {
-					t.Fatalf("%+v", done)
-				}
-				r.router.answer(nil)
-				move(3)
-				if done := <-results; done != (leader.Operated{Done: 1}) {
-					t.Fatalf("%+v", done)
-				}
-				request(t, at, leader.Credit{Sub: 1, Messages: 9})
-				if got := fmt.Sprint(o.take()); got != "[1:1* 1:4]" && got != "[1:1 1:4]" {
-					t.Errorf("remaining messages: %s", got)
-				}
-				if c, all := r.counts(), r.engine.Totals(); c.Ready != 0 || c.Unacked != 3 || all.Ready != 0 || all.Unacked != 3 {
-					t.Errorf("%+v, of all queues %+v", c, all)
-				}
-			})
+		subtest(t, name, func(t *testing.T) {
+			r := newQueue(t, s)
+			r.publish("1", "2", "3", "4")
+			r.router.hold()
+			results := make(chan leader.Operated, 1)
+			move := func(numbers ...uint64) {
+				go func() {
+					done, err := r.engine.Operate(t.Context(), q1, leader.Operation{Numbers: numbers, To: &leader.Destination{Queue: "q2"}})
+					if err != nil {
+						t.Error(err)
+					}
+					results <- done
+				}()
+			}
+			move(1, 3)
+			want(t, "in flight", r.router.take(), "q1:1 Reason(0)", "q1:3 Reason(0)")
+			at, o := r.connect("a", subscription(1, consumer(1)))
+			want(t, "another", o.take(), "1:subscribed <nil>", "1:2")
+			if n := r.messages(); n != 4 {
+				t.Fatalf("%d messages before any is safe", n)
+			}
+			r.router.answer(errors.New("full"))
+			if done := <-results; done != (leader.Operated{Failed: 2, Cause: "full"}) {
+				t.Fatalf("%+v", done)
+			}
+			r.router.answer(nil)
+			move(3)
+			if done := <-results; done != (leader.Operated{Done: 1}) {
+				t.Fatalf("%+v", done)
+			}
+			request(t, at, leader.Credit{Sub: 1, Messages: 9})
+			if got := fmt.Sprint(o.take()); got != "[1:1* 1:4]" && got != "[1:1 1:4]" {
+				t.Errorf("remaining messages: %s", got)
+			}
+			if c, all := r.counts(), r.engine.Totals(); c.Ready != 0 || c.Unacked != 3 || all.Ready != 0 || all.Unacked != 3 {
+				t.Errorf("%+v, of all queues %+v", c, all)
+			}
 		})
 	}
 }
@@ -283,8 +262,7 @@ func TestAnOperatorCannotTakeAMessageWhoseAcknowledgementIsInFlight(t *testing.T
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})
 		r.publish("1", "2")
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
+		at, o := r.connect("a", subscription(1, consumer(1)))
 		o.take()
 		// With two batches in flight, the acknowledgement is not even proposed.
 		log.hold(true)

@@ -13,8 +13,7 @@ import (
 func TestPurgeKeepsUnackedMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
+		at, o := r.connect("a", subscription(1, consumer(1)))
 		r.publish("1", "2", "3")
 		o.take()
 		n, err := r.engine.Purge(t.Context(), q1)
@@ -29,8 +28,7 @@ func TestPurgeKeepsUnackedMessages(t *testing.T) {
 func TestSealHonorsIfUnusedAndIfEmpty(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(0)})
+		_, o := r.connect("a", subscription(1, consumer(0)))
 		r.publish("1", "2")
 		o.take()
 		if _, err := r.engine.Seal(t.Context(), q1, true, false); !errors.Is(err, leader.ErrInUse) {
@@ -43,9 +41,7 @@ func TestSealHonorsIfUnusedAndIfEmpty(t *testing.T) {
 		if n != 2 || err != nil {
 			t.Fatalf("Seal = %d, %v", n, err)
 		}
-		if err := r.engine.Forget(t.Context(), q1); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.engine.Forget(t.Context(), q1))
 		want(t, "consumers are canceled", o.take(), "1:cancelled no such queue")
 		if _, err := r.engine.Counts(t.Context(), q1); !errors.Is(err, leader.ErrNoQueue) {
 			t.Fatalf("Counts: %v", err)
@@ -66,8 +62,7 @@ func TestAbandonedSealLeavesTheQueueOpen(t *testing.T) {
 				t.Fatalf("Seal: %v", err)
 			}
 			synctest.Wait()
-			at, o := r.attach("a")
-			request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
+			at, o := r.connect("a", subscription(1, consumer(1)))
 			want(t, "the next consumer", o.take(), "1:subscribed <nil>")
 			request(t, at, leader.Release{Sub: 1})
 		}
@@ -78,20 +73,17 @@ func TestAbandonedSealLeavesTheQueueOpen(t *testing.T) {
 func TestSealedQueueRefusesConsumers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{})
+		at, o := r.connect("a")
 		if _, err := r.engine.Seal(t.Context(), q1, true, false); err != nil {
 			t.Fatal(err)
 		}
-		request(t, at, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
+		request(t, at, subscription(1, consumer(1)))
 		want(t, "a consumer of a sealed queue", o.take(), "1:subscribed queue is being deleted")
 		if _, err := r.engine.Counts(t.Context(), q1); !errors.Is(err, leader.ErrDying) {
 			t.Errorf("Counts: %v", err)
 		}
-		if err := r.engine.Unseal(t.Context(), q1); err != nil {
-			t.Fatal(err)
-		}
-		request(t, at, leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(1)})
+		must(t, r.engine.Unseal(t.Context(), q1))
+		request(t, at, subscription(2, consumer(1)))
 		want(t, "a consumer after Unseal", o.take(), "2:subscribed <nil>")
 	})
 }
@@ -100,8 +92,7 @@ func TestSealedQueueRefusesConsumers(t *testing.T) {
 func TestCountsIncludeRequeuesInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(2)})
+		at, o := r.connect("a", subscription(1, consumer(2)))
 		r.publish("1", "2", "3")
 		synctest.Wait()
 		o.take()
@@ -126,31 +117,29 @@ func TestMessagesAboutToBeDeliveredAreNotReady(t *testing.T) {
 		{"delete", func(ctx context.Context, e *leader.Engine) (uint64, error) { return e.Seal(ctx, q1, false, false) }},
 		{"delete if empty", func(ctx context.Context, e *leader.Engine) (uint64, error) { return e.Seal(ctx, q1, false, true) }},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				log := &slowLog{}
-				r := newRig(t, leader.Config{Log: log})
-				r.publish("1", "2")
-				at, o := r.attach("a")
-				log.hold(true)
-				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(10)})
-				want(t, "while the log is slow", o.take(), "1:subscribed <nil>")
-				type result struct {
-					n   uint64
-					err error
-				}
-				results := make(chan result, 1)
-				go func() {
-					n, err := c.ask(t.Context(), r.engine)
-					results <- result{n, err}
-				}()
-				synctest.Wait()
-				log.hold(false)
-				if got := <-results; got.n != 0 || got.err != nil {
-					t.Errorf("%d ready, %v", got.n, got.err)
-				}
-				want(t, "then", o.take(), "1:1", "1:2")
-			})
+		subtest(t, c.name, func(t *testing.T) {
+			log := &slowLog{}
+			r := newRig(t, leader.Config{Log: log})
+			r.publish("1", "2")
+			at, o := r.attach("a")
+			log.hold(true)
+			request(t, at, leader.Resumed{}, subscription(1, consumer(10)))
+			want(t, "while the log is slow", o.take(), "1:subscribed <nil>")
+			type result struct {
+				n   uint64
+				err error
+			}
+			results := make(chan result, 1)
+			go func() {
+				n, err := c.ask(t.Context(), r.engine)
+				results <- result{n, err}
+			}()
+			synctest.Wait()
+			log.hold(false)
+			if got := <-results; got.n != 0 || got.err != nil {
+				t.Errorf("%d ready, %v", got.n, got.err)
+			}
+			want(t, "then", o.take(), "1:1", "1:2")
 		})
 	}
 }
@@ -158,11 +147,9 @@ func TestMessagesAboutToBeDeliveredAreNotReady(t *testing.T) {
 // Pending dead-lettered messages are no longer part of the queue.
 func TestPurgeLeavesDeadLetters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{DeadLetters: true})
+		r := newQueue(t, queue.Settings{DeadLetters: true})
 		r.router.hold()
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
+		at, o := r.connect("a", subscription(1, consumer(1)))
 		r.publish("1", "2")
 		o.take()
 		request(t, at, settle(1, 1, leader.Reject, 1, 1))

@@ -13,11 +13,9 @@ import (
 
 func TestPrioritiesAreStrictAndInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{MaxPriority: 3})
+		r := newQueue(t, queue.Settings{MaxPriority: 3})
 		r.send(plain("1"), withPriority("2", 1), withPriority("3", 3), withPriority("4", 9), withPriority("5", 1))
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(3)})
+		at, o := r.connect("a", subscription(1, consumer(3)))
 		want(t, "9 counts as 3", o.take(), "1:subscribed <nil>", "1:3", "1:4", "1:2")
 		r.send(withPriority("6", 2), withPriority("7", 3))
 		o.take()
@@ -30,23 +28,19 @@ func TestPrioritiesAreStrictAndInOrder(t *testing.T) {
 // RabbitMQ's quorum queues behave the same way.
 func TestMessagesWithoutAPriorityGetTheDefault(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{Quorum: true, MaxPriority: 31, DefaultPriority: 4})
+		r := newQueue(t, queue.Settings{Quorum: true, MaxPriority: 31, DefaultPriority: 4})
 		zero := plain("1")
 		zero.HasPriority = true
 		r.send(zero, plain("2"), withPriority("3", 3), withPriority("4", 5), withPriority("5", 4))
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(9)})
+		_, o := r.connect("a", subscription(1, consumer(9)))
 		want(t, "the default priority is 4", o.take(), "1:subscribed <nil>", "1:4", "1:2", "1:5", "1:3", "1:1")
 	})
 }
 
 func TestOvertakenMessagesAreNotFlagged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{MaxPriority: 1})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
+		r := newQueue(t, queue.Settings{MaxPriority: 1})
+		at, o := r.connect("a", subscription(1, consumer(1)))
 		r.send(plain("1"), withPriority("2", 1), plain("3"), withPriority("4", 1))
 		want(t, "first", o.take(), "1:subscribed <nil>", "1:2")
 		request(t, at, settle(1, 1, leader.Ack, 2, 2), leader.Credit{Sub: 1, Messages: 10})
@@ -57,10 +51,9 @@ func TestOvertakenMessagesAreNotFlagged(t *testing.T) {
 // A limit drops the next message to be delivered. A TTL applies at any position.
 func TestPrioritiesWithLimitsAndTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
 		s := withDLX
 		s.MaxPriority, s.MaxLength = 2, limit(3)
-		r.configure(s)
+		r := newQueue(t, s)
 		r.send(plain("1"), withPriority("2", 2), withPriority("3", 1), withPriority("4", 2))
 		want(t, "the next to be delivered", r.router.take(), "q1:2 maxlen")
 		m := withPriority("5", 1)
@@ -69,18 +62,15 @@ func TestPrioritiesWithLimitsAndTTL(t *testing.T) {
 		want(t, "and again", r.router.take(), "q1:4 maxlen")
 		time.Sleep(1100 * time.Millisecond)
 		want(t, "after its TTL", r.router.take(), "q1:5 expired")
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(9)})
+		_, o := r.connect("a", subscription(1, consumer(9)))
 		want(t, "remaining messages", o.take(), "1:subscribed <nil>", "1:3", "1:1")
 	})
 }
 
 func TestPrioritiesAfterATakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{MaxPriority: 5})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(2)})
+		r := newQueue(t, queue.Settings{MaxPriority: 5})
+		at, o := r.connect("a", subscription(1, consumer(2)))
 		r.send(withPriority("1", 1), withPriority("2", 5), withPriority("3", 3), withPriority("4", 4))
 		want(t, "two", o.take(), "1:subscribed <nil>", "1:2", "1:4")
 		r.changeLeader(resumes, "a")
@@ -89,8 +79,7 @@ func TestPrioritiesAfterATakeover(t *testing.T) {
 		request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: seqs(2, 2)}, leader.Resumed{})
 		r.send(withPriority("5", 4))
 		o.take()
-		bt, b := r.attach("b")
-		request(t, bt, leader.Resumed{}, leader.Subscribe{Sub: 7, Queue: q1, Consumer: consumer(9)})
+		_, b := r.connect("b", subscription(7, consumer(9)))
 		want(t, "the rest, flagged as far as an earlier leader may have delivered them", b.take(), "7:subscribed <nil>", "7:4*", "7:5", "7:3*", "7:1*")
 		request(t, at, leader.Release{Sub: 1})
 		want(t, "the message of edge a", b.take(), "7:2*")
@@ -107,10 +96,8 @@ func TestPrioritiesAgainstAModel(t *testing.T) {
 
 func againstAModel(t *testing.T, quorum bool) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{MaxPriority: 4, Quorum: quorum})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{})
+		r := newQueue(t, queue.Settings{MaxPriority: 4, Quorum: quorum})
+		at, o := r.connect("a")
 		rng := rand.New(rand.NewPCG(1, 2))
 		type message struct {
 			seq      uint64

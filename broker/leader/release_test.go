@@ -28,9 +28,7 @@ func (r *rig) listed() (bodies []string) {
 	r.t.Helper()
 	synctest.Wait()
 	page, err := r.engine.Browse(r.t.Context(), q1, leader.Browse{Limit: 100, Bytes: 100})
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	must(r.t, err)
 	for _, m := range page.Messages {
 		bodies = append(bodies, string(m.Message.Body))
 	}
@@ -42,9 +40,7 @@ func (r *rig) scheduled() (bodies []string) {
 	r.t.Helper()
 	for query, more := (leader.ScheduleQuery{Limit: 2, Bytes: 100}), true; more; {
 		page, err := r.engine.ListScheduled(r.t.Context(), q1, query)
-		if err != nil {
-			r.t.Fatal(err)
-		}
+		must(r.t, err)
 		for _, m := range page.Messages {
 			bodies, query.After = append(bodies, string(m.Message.Body)), queue.ScheduleKey{Due: m.Deadline.UnixMilli(), Number: m.Number}
 		}
@@ -59,9 +55,7 @@ func (r *rig) change(id string, c leader.ScheduleChange, count uint64) {
 	got := uint64(0)
 	for c.MessageID, c.Numbers = id, (queue.Range{First: 1, Last: math.MaxUint64}); c.Numbers.First <= c.Numbers.Last; {
 		done, err := r.engine.ChangeScheduled(r.t.Context(), q1, c)
-		if err != nil {
-			r.t.Fatal(err)
-		}
+		must(r.t, err)
 		got, c.Numbers = got+done.Count, done.Rest
 	}
 	if got != count {
@@ -140,8 +134,7 @@ func TestCancelAndReschedule(t *testing.T) {
 
 func TestCancelAndRescheduleInADelayedMessageExchange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{Delays: "x"})
+		r := newQueue(t, queue.Settings{Delays: "x"})
 		r.send(identified(withTTL("a", 3*time.Minute)), identified(withTTL("b", time.Minute)), dueIn(time.Hour, withTTL("c", 2*time.Minute)))
 		want(t, "delayed", r.scheduled(), "b", "c", "a")
 		r.change("b", moveTo(10*time.Minute), 1)

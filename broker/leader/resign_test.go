@@ -44,16 +44,13 @@ func TestResignLowersTheMark(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &marks{}
 		r := newRig(t, leader.Config{Log: log, Term: 7})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(3)})
+		at, o := r.connect("a", subscription(1, consumer(3)))
 		r.publish("1", "2", "3", "4", "5")
 		o.take()
 		if got := log.take(); len(got) != 1 || got[0].Seq < 4096 || got[0].Term != 0 {
 			t.Fatalf("reserved %+v", got)
 		}
-		if err := r.engine.Resign(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.engine.Resign(t.Context()))
 		if got := log.take(); !slices.Equal(got, []queue.Mark{{Queue: q1, Seq: 3, Term: 7}}) {
 			t.Errorf("the final mark is %+v", got)
 		}
@@ -79,8 +76,7 @@ func TestResignLowersAnEarlierLeadersMark(t *testing.T) {
 	for _, served := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, leader.Config{})
-			at, o := r.attach("a")
-			request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
+			_, o := r.connect("a", subscription(1, consumer(1)))
 			r.publish("1", "2")
 			want(t, "the first leader delivers", o.take(), "1:subscribed <nil>", "1:1")
 			r.end()
@@ -93,9 +89,7 @@ func TestResignLowersAnEarlierLeadersMark(t *testing.T) {
 			}
 			r.publish("3", "4")
 			synctest.Wait()
-			if err := r.engine.Resign(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			must(t, r.engine.Resign(t.Context()))
 			if got := log.take(); !slices.Equal(got, []queue.Mark{{Queue: q1, Seq: 2, Term: 8}}) {
 				t.Errorf("served %v: the second says %+v, want that nothing beyond 2 was delivered", served, got)
 			}
@@ -108,8 +102,7 @@ func TestResigningEndsWithItsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log, Term: 7})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(3)})
+		_, o := r.connect("a", subscription(1, consumer(3)))
 		r.publish("1")
 		o.take()
 		log.hold(true)
@@ -131,8 +124,7 @@ func TestStayWaitsForTheLowerMarkToCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log, Term: 7})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
+		at, o := r.connect("a", subscription(1, consumer(1)))
 		r.publish("1", "2", "3")
 		want(t, "at first", o.take(), "1:subscribed <nil>", "1:1")
 		log.hold(true)
@@ -165,9 +157,7 @@ func TestTheFinalMarkExcludesMessagesThatWerePassedOver(t *testing.T) {
 		resign := func(what string, want uint64) {
 			t.Helper()
 			log.take()
-			if err := g.engine.Resign(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			must(t, g.engine.Resign(t.Context()))
 			if got := log.take(); len(got) != 1 || got[0].Seq != want {
 				t.Errorf("%s: the marks are %+v, want %d", what, got, want)
 			}

@@ -11,16 +11,11 @@ import (
 
 func TestDueMessagesWaitForARestoreUnlessItStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{Name: "q"})
+		r := newQueue(t, queue.Settings{Name: "q"})
 		b, err := queue.NewRestoreBuilder(queue.Restore{Queue: q1, Backup: 7})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		load := func(body string, due int64, last bool) {
-			if err := b.Add(new(plain(body)), queue.RestoreSpan{Due: due}); err != nil {
-				t.Fatal(err)
-			}
+			must(t, b.Add(new(plain(body)), queue.RestoreSpan{Due: due}))
 			r.log.Propose(b.Seal(last), func(_ []queue.Answer, err error) {
 				if err != nil {
 					t.Error(err)

@@ -12,10 +12,8 @@ import (
 
 // delivering returns a queue that has delivered messages to a consumer on edge a, up to its credit.
 func delivering(t *testing.T, s queue.Settings, credit int, bodies ...string) *rig {
-	r := newRig(t, leader.Config{})
-	r.configure(s)
-	at, o := r.attach("a")
-	request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(credit)})
+	r := newQueue(t, s)
+	_, o := r.connect("a", subscription(1, consumer(credit)))
 	o.take()
 	r.publish(bodies...)
 	o.take()
@@ -43,8 +41,7 @@ func TestMessageRequeuedWhileDetachedIsDeliveredFirst(t *testing.T) {
 func TestNextActiveConsumerWaitsForResumedRequeues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := delivering(t, queue.Settings{SingleActive: true}, 1, "1", "2")
-		bt, b := r.attach("b")
-		request(t, bt, leader.Resumed{}, leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(9)})
+		_, b := r.connect("b", subscription(2, consumer(9)))
 		b.take()
 		r.resumeSlowly(leader.Resume{Sub: 1, Queue: q1, Cancelled: true, Held: seqs(1, 1)}, settle(1, 1, leader.Requeue, 1, 1))
 		want(t, "in order", b.take(), "2:active true", "2:1*", "2:2")
@@ -85,9 +82,7 @@ func TestADeliveryThatIsAheadOfTheLogIsHeld(t *testing.T) {
 		ack := settleAgain(1, 1, leader.Ack, 1, 3)
 		o := r.resumeSlowly(leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(1), Held: ack.Spans}, ack)
 		want(t, "nothing again", o.take(), "settled 1")
-		if n := r.messages(); n != 0 {
-			t.Errorf("%d messages are left", n)
-		}
+		r.wantMessages(0)
 	})
 }
 
@@ -96,8 +91,7 @@ func TestRepeatedAckSubtractsItsBytesOnce(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log})
 		r.configure(queue.Settings{MaxLengthBytes: limit(100)})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(3)})
+		at, o := r.connect("a", subscription(1, consumer(3)))
 		r.publish("1", "2", "3", "4", "5", "6")
 		o.take()
 		log.hold(true)
@@ -113,5 +107,21 @@ func TestRepeatedAckSubtractsItsBytesOnce(t *testing.T) {
 				t.Errorf("%d messages of %d bytes are left, want 3 of 3", q.Messages(), q.Bytes())
 			}
 		})
+	})
+}
+
+// Declares wait for the deletion of an abandoned auto-delete queue, so it must be reported as unused.
+func TestLateResumeOfACanceledConsumerReportsTheQueueUnused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newQueue(t, queue.Settings{})
+		r.resumeSlowly(leader.Resume{Sub: 1, Queue: q1, Cancelled: true, Get: true})
+		if len(r.unused.list()) > 0 {
+			t.Error("basic.get counts as a consumer")
+		}
+		r.resumeSlowly(leader.Resume{Sub: 2, Queue: q1, Cancelled: true})
+		removal, err := r.engine.Removal(t.Context(), q1)
+		if err != nil || !removal.Abandoned || len(r.unused.list()) != 1 {
+			t.Errorf("Removal = %+v, %v, reported as unused: %v; want abandoned and reported", removal, err, r.unused.list())
+		}
 	})
 }

@@ -17,11 +17,9 @@ func retrying(which queue.Retry) queue.Settings {
 // The delay grows with each failure, up to the maximum, and does not block other messages.
 func TestFailedMessagesAreDelayed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(retrying(queue.RetryAll))
+		r := newQueue(t, retrying(queue.RetryAll))
 		r.publish("1", "2")
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
+		at, o := r.connect("a", subscription(1, consumer(1)))
 		want(t, "the first", o.take(), "1:subscribed <nil>", "1:1")
 		request(t, at, settle(1, 1, leader.Fail, 1, 1), leader.Credit{Sub: 1, Messages: 1})
 		want(t, "the next", o.take(), "settled 1", "1:2")
@@ -54,19 +52,15 @@ func TestRetryPolicySelectsTheDelayedOutcomes(t *testing.T) {
 		{"returned, failed", queue.RetryReturned, leader.Fail, false},
 		{"all, never seen", queue.RetryAll, leader.Unseen, false},
 	} {
-		t.Run(test.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, leader.Config{})
-				r.configure(retrying(test.which))
-				r.publish("1")
-				at, o := r.attach("a")
-				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(2)})
-				o.take()
-				request(t, at, settle(1, 1, test.answer, 1, 1))
-				if again := len(o.take()) == 2; again == test.waits {
-					t.Errorf("delivered at once: %v", again)
-				}
-			})
+		subtest(t, test.name, func(t *testing.T) {
+			r := newQueue(t, retrying(test.which))
+			r.publish("1")
+			at, o := r.connect("a", subscription(1, consumer(2)))
+			o.take()
+			request(t, at, settle(1, 1, test.answer, 1, 1))
+			if again := len(o.take()) == 2; again == test.waits {
+				t.Errorf("delivered at once: %v", again)
+			}
 		})
 	}
 }
@@ -74,18 +68,15 @@ func TestRetryPolicySelectsTheDelayedOutcomes(t *testing.T) {
 // A new leader does not know when a delay began, and must not end it early.
 func TestNewLeaderRestartsRetryDelays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(retrying(queue.RetryAll))
+		r := newQueue(t, retrying(queue.RetryAll))
 		r.publish("1", "2")
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
+		at, o := r.connect("a", subscription(1, consumer(1)))
 		o.take()
 		request(t, at, settle(1, 1, leader.Requeue, 1, 1))
 		o.take()
 		time.Sleep(900 * time.Millisecond)
 		r.changeLeader(resumes)
-		at, o = r.attach("b")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(9)})
+		at, o = r.connect("b", subscription(1, consumer(9)))
 		want(t, "the message that was not requeued", o.take(), "1:subscribed <nil>", "1:2*")
 		time.Sleep(999 * time.Millisecond)
 		want(t, "during the delay", o.take())
@@ -109,26 +100,18 @@ func TestDelayedRetriesCanBeRemoved(t *testing.T) {
 		},
 		"expired": func(*testing.T, *rig) { time.Sleep(time.Second) },
 	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, leader.Config{})
-				r.configure(retrying(queue.RetryAll))
-				r.send(withTTL("1", 500*time.Millisecond))
-				at, o := r.attach("a")
-				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(9)})
-				o.take()
-				request(t, at, settle(1, 1, leader.Requeue, 1, 1))
-				o.take()
-				if n := r.messages(); n != 1 {
-					t.Fatalf("%d messages in the queue", n)
-				}
-				end(t, r)
-				if n := r.messages(); n != 0 {
-					t.Errorf("%d messages are left", n)
-				}
-				time.Sleep(5 * time.Second)
-				want(t, "afterwards", o.take())
-			})
+		subtest(t, name, func(t *testing.T) {
+			r := newQueue(t, retrying(queue.RetryAll))
+			r.send(withTTL("1", 500*time.Millisecond))
+			at, o := r.connect("a", subscription(1, consumer(9)))
+			o.take()
+			request(t, at, settle(1, 1, leader.Requeue, 1, 1))
+			o.take()
+			r.wantMessages(1)
+			end(t, r)
+			r.wantMessages(0)
+			time.Sleep(5 * time.Second)
+			want(t, "afterwards", o.take())
 		})
 	}
 }
@@ -138,28 +121,25 @@ func TestDelayedRetriesCountTowardLimits(t *testing.T) {
 	for name, set := range map[string]func(*queue.Settings){
 		"length": func(s *queue.Settings) { s.MaxLength = limit(2) }, "bytes": func(s *queue.Settings) { s.MaxLengthBytes = limit(2) },
 	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, leader.Config{})
-				settings := retrying(queue.RetryAll)
-				set(&settings)
-				r.configure(settings)
-				r.publish("1")
-				at, o := r.attach("a")
-				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
-				o.take()
-				request(t, at, settle(1, 1, leader.Fail, 1, 1), leader.Cancel{Sub: 1})
-				o.take()
-				if all, err := r.engine.All(t.Context()); err != nil || len(all) != 1 || all[0].Delayed != 1 {
-					t.Errorf("statistics: %+v, %v", all, err)
-				}
-				r.publish("2")
-				r.publish("3")
-				synctest.Wait()
-				time.Sleep(5 * time.Second)
-				request(t, at, leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(9)})
-				want(t, "remaining messages", o.take(), "2:subscribed <nil>", "2:1*", "2:3")
-			})
+		subtest(t, name, func(t *testing.T) {
+			r := newRig(t, leader.Config{})
+			settings := retrying(queue.RetryAll)
+			set(&settings)
+			r.configure(settings)
+			r.publish("1")
+			at, o := r.connect("a", subscription(1, consumer(1)))
+			o.take()
+			request(t, at, settle(1, 1, leader.Fail, 1, 1), leader.Cancel{Sub: 1})
+			o.take()
+			if all, err := r.engine.All(t.Context()); err != nil || len(all) != 1 || all[0].Delayed != 1 {
+				t.Errorf("statistics: %+v, %v", all, err)
+			}
+			r.publish("2")
+			r.publish("3")
+			synctest.Wait()
+			time.Sleep(5 * time.Second)
+			request(t, at, subscription(2, consumer(9)))
+			want(t, "remaining messages", o.take(), "2:subscribed <nil>", "2:1*", "2:3")
 		})
 	}
 }

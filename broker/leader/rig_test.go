@@ -131,9 +131,7 @@ func newRig(t *testing.T, cfg leader.Config) *rig {
 func (r *rig) configure(s queue.Settings) {
 	r.t.Helper()
 	s.VHost, s.Name = "/", "q1"
-	if err := r.engine.Configure(r.t.Context(), q1, s); err != nil {
-		r.t.Fatal(err)
-	}
+	must(r.t, r.engine.Configure(r.t.Context(), q1, s))
 }
 
 // changeLeader replaces the engine with a new one, which calls announce for each edge.
@@ -322,9 +320,7 @@ func mark(redelivered bool) string {
 func (r *rig) attach(name string) (*leader.Attachment, *recorder) {
 	o := &recorder{}
 	at, err := r.engine.Attach(leader.EdgeID{Node: name, Epoch: 1}, o)
-	if err != nil {
-		r.t.Fatal(err)
-	}
+	must(r.t, err)
 	return at, o
 }
 
@@ -405,3 +401,78 @@ func (l *slowLog) hold(on bool) {
 }
 
 func never() bool { return false }
+
+func must(tb testing.TB, err error) {
+	tb.Helper()
+	if err != nil {
+		tb.Fatal(err)
+	}
+}
+
+// subtest runs f as a subtest in its own synctest bubble.
+func subtest(t *testing.T, name string, f func(*testing.T)) {
+	t.Run(name, func(t *testing.T) { synctest.Test(t, f) })
+}
+
+// newQueue returns a rig with the default configuration and the given queue settings.
+func newQueue(t *testing.T, s queue.Settings) *rig {
+	t.Helper()
+	r := newRig(t, leader.Config{})
+	r.configure(s)
+	return r
+}
+
+// overflowingAt returns the settings of a queue that dead-letters its oldest messages above a length.
+func overflowingAt(length int64) queue.Settings {
+	s := withDLX
+	s.MaxLength = limit(length)
+	return s
+}
+
+// connect attaches an edge that has nothing to resume, and sends its first requests.
+func (r *rig) connect(name string, rs ...leader.Request) (*leader.Attachment, *recorder) {
+	r.t.Helper()
+	at, o := r.attach(name)
+	request(r.t, at, append([]leader.Request{leader.Resumed{}}, rs...)...)
+	return at, o
+}
+
+func subscription(sub uint64, c leader.Consumer) leader.Subscribe {
+	return leader.Subscribe{Sub: sub, Queue: q1, Consumer: c}
+}
+
+func (r *rig) wantMessages(want uint64) {
+	r.t.Helper()
+	if got := r.messages(); got != want {
+		r.t.Fatalf("the queue stores %d messages, want %d", got, want)
+	}
+}
+
+func (r *rig) wantDeadLetters(want uint64) {
+	r.t.Helper()
+	if got := r.counts().DeadLetters; got != want {
+		r.t.Fatalf("%d dead-lettered messages are pending, want %d", got, want)
+	}
+}
+
+// retryAfter runs change under the router's lock, and waits until the engine has retried its messages.
+func (b *fakeRouter) retryAfter(change func()) {
+	b.mu.Lock()
+	change()
+	b.mu.Unlock()
+	time.Sleep(10 * time.Second)
+	b.take()
+}
+
+// lastDelivery returns the first message of the latest Deliveries event.
+func (o *recorder) lastDelivery() (last leader.Delivery) {
+	synctest.Wait()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, ev := range o.events {
+		if d, ok := ev.(leader.Deliveries); ok {
+			last = d.List[0]
+		}
+	}
+	return last
+}

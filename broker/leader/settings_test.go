@@ -65,8 +65,7 @@ func TestOverdueMessagesWaitForVerifiedSettings(t *testing.T) {
 				r.publish("1")
 				time.Sleep(time.Minute)
 				r.publish("2")
-				at, o := r.attach("a")
-				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(10)})
+				at, o := r.connect("a", subscription(1, consumer(10)))
 				want(t, name+", within the TTL", o.take(), "1:subscribed <nil>", "1:2")
 				time.Sleep(time.Minute)
 				request(t, at, settle(1, 1, leader.Requeue, 2, 2))
@@ -154,9 +153,7 @@ func TestRemovingATTLWithItsDeadLetterExchangeDiscardsNothing(t *testing.T) {
 			go func() { changed <- r.engine.Configure(t.Context(), q1, queue.Settings{VHost: "/", Name: "q1"}) }()
 			time.Sleep(2 * time.Second)
 			log.release()
-			if err := <-changed; err != nil {
-				t.Fatal(err)
-			}
+			must(t, <-changed)
 			synctest.Wait()
 			if sent := r.router.take(); len(sent)+int(r.messages()) != 1 {
 				t.Errorf("%s: dead-lettered %q and kept %d", name, sent, r.messages())

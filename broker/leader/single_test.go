@@ -23,19 +23,18 @@ func settleAgain(sub, number uint64, a leader.Answer, seq uint64, returned uint3
 
 func TestSingleActiveConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{SingleActive: true})
+		r := newQueue(t, queue.Settings{SingleActive: true})
 		at, o := r.attach("a")
 		x := consumer(10)
 		x.Exclusive = true
 		high := consumer(10)
 		high.Priority = 1
 		request(t, at, leader.Resumed{},
-			leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(10)},
-			leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(10)},
-			leader.Subscribe{Sub: 3, Queue: q1, Consumer: consumer(10)},
-			leader.Subscribe{Sub: 4, Queue: q1, Consumer: high},
-			leader.Subscribe{Sub: 5, Queue: q1, Consumer: x})
+			subscription(1, consumer(10)),
+			subscription(2, consumer(10)),
+			subscription(3, consumer(10)),
+			subscription(4, high),
+			subscription(5, x))
 		want(t, "the first is active, and none can be exclusive", o.take(), "1:subscribed <nil>",
 			"2:subscribed <nil>, waits", "3:subscribed <nil>, waits", "4:subscribed <nil>, waits", "5:subscribed queue in exclusive use")
 		r.publish("1", "2")
@@ -59,10 +58,8 @@ func TestSingleActiveConsumer(t *testing.T) {
 // RabbitMQ's quorum queues refuse it too.
 func TestSingleActiveQuorumQueueRefusesGet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{SingleActive: true, Quorum: true})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Get{Sub: 1, Queue: q1})
+		r := newQueue(t, queue.Settings{SingleActive: true, Quorum: true})
+		_, o := r.connect("a", leader.Get{Sub: 1, Queue: q1})
 		want(t, "refused", o.take(), "1:got "+leader.ErrSingleActive.Error())
 	})
 }
@@ -70,15 +67,14 @@ func TestSingleActiveQuorumQueueRefusesGet(t *testing.T) {
 // In a quorum queue, a consumer with a higher priority takes over once the active one has settled its messages.
 func TestSingleActiveYieldsToAHigherPriority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{SingleActive: true, Quorum: true})
+		r := newQueue(t, queue.Settings{SingleActive: true, Quorum: true})
 		at, o := r.attach("a")
 		high := consumer(10)
 		high.Priority = 1
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(10)})
+		request(t, at, leader.Resumed{}, subscription(1, consumer(10)))
 		r.publish("1")
 		o.take()
-		request(t, at, leader.Subscribe{Sub: 2, Queue: q1, Consumer: high})
+		request(t, at, subscription(2, high))
 		want(t, "it waits", o.take(), "2:subscribed <nil>, waits")
 		r.publish("2")
 		want(t, "the present one gets no more", o.take())
@@ -90,15 +86,14 @@ func TestSingleActiveYieldsToAHigherPriority(t *testing.T) {
 // The active consumer and the order of the standbys do not depend on which edge resumes first.
 func TestSingleActiveSurvivesATakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{SingleActive: true})
+		r := newQueue(t, queue.Settings{SingleActive: true})
 		r.changeLeader(resumes, "a", "b")
 		now := time.Now()
 		old, middle, young := consumer(10), consumer(10), consumer(10)
 		old.Since, middle.Since, young.Since = now.Add(-3*time.Second), now.Add(-2*time.Second), now.Add(-time.Second)
 		bt, b := r.attach("b")
 		request(t, bt, leader.Resume{Sub: 1, Queue: q1, Consumer: young}, leader.Resume{Sub: 2, Queue: q1, Consumer: old}, leader.Resumed{},
-			leader.Subscribe{Sub: 3, Queue: q1, Consumer: consumer(10)})
+			subscription(3, consumer(10)))
 		at, a := r.attach("a")
 		r.publish("1")
 		want(t, "nothing before all have resumed", b.take(), "3:subscribed <nil>, waits")
@@ -113,8 +108,7 @@ func TestSingleActiveSurvivesATakeover(t *testing.T) {
 // The active consumer's edge has failed together with the leader.
 func TestSingleActiveIsElectedAfterATakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{SingleActive: true})
+		r := newQueue(t, queue.Settings{SingleActive: true})
 		r.publish("1")
 		r.changeLeader(func(id leader.EdgeID) (bool, error) {
 			if id.Node == "dead" {
@@ -133,10 +127,8 @@ func TestSingleActiveIsElectedAfterATakeover(t *testing.T) {
 // Reconnecting to the same leader does not change the active consumer.
 func TestSingleActiveOverANewStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{SingleActive: true})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(10)}, leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(10)})
+		r := newQueue(t, queue.Settings{SingleActive: true})
+		at, o := r.connect("a", subscription(1, consumer(10)), subscription(2, consumer(10)))
 		o.take()
 		at.Detach()
 		r.publish("1")

@@ -19,9 +19,7 @@ func TestQueueStatisticsFollowChanges(t *testing.T) {
 		changed := func() string {
 			synctest.Wait()
 			list, vhosts, err := r.engine.Changed(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			text := fmt.Sprint(vhosts)
 			for _, f := range list {
 				if f.Gone {
@@ -43,8 +41,7 @@ func TestQueueStatisticsFollowChanges(t *testing.T) {
 		check("nothing changed", "map[/:{2 0}]")
 		r.publish("c", "d", "e")
 		check("published", "map[/:{5 0}] 1:[5 5 0 5 0 0 0 0 0 0 0 0 0 0]")
-		at, o := r.attach("x")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(2)})
+		at, o := r.connect("x", subscription(1, consumer(2)))
 		o.take()
 		check("delivered", "map[/:{3 2}] 1:[5 3 2 5 2 0 2 0 0 0 0 0 0 0]")
 		request(t, at, leader.Settle{Sub: 1, Number: 1, Answer: leader.Ack, Spans: seqs(1, 1)}, leader.Settle{Sub: 1, Number: 2, Answer: leader.Requeue, Spans: seqs(2, 2)})
@@ -64,9 +61,7 @@ func TestQueueStatisticsFollowChanges(t *testing.T) {
 			!these[0].OldestUnacked.Equal(now) || these[0].Events != all[0].Events {
 			t.Errorf("these: %+v, %v", these, err)
 		}
-		if err := r.engine.Forget(t.Context(), q1); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.engine.Forget(t.Context(), q1))
 		check("deleted", "map[] 1:gone")
 	})
 }
@@ -75,8 +70,7 @@ func TestRequeueHistogram(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.publish("a", "b", "c")
-		at, o := r.attach("x")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
+		at, o := r.connect("x", subscription(1, consumer(1)))
 		for n := range uint64(2) {
 			o.take()
 			request(t, at, settleAgain(1, n+1, leader.Requeue, 1, uint32(n)), leader.Credit{Sub: 1, Messages: 1})
@@ -93,13 +87,11 @@ func TestRequeueHistogram(t *testing.T) {
 // The details of a queue count its ready messages by priority, and give the times of its delayed retries.
 func TestDetailsCountReadyMessagesByPriority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
 		settings := retrying(queue.RetryFailed)
 		settings.MaxPriority = 9
-		r.configure(settings)
+		r := newQueue(t, settings)
 		r.send(withPriority("1", 9), withPriority("2", 9), withPriority("3", 9), withPriority("4", 2), withPriority("5", 9))
-		at, o := r.attach("x")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(3)})
+		at, o := r.connect("x", subscription(1, consumer(3)))
 		o.take()
 		now := time.Now()
 		request(t, at, settle(1, 1, leader.Fail, 1, 1), settle(1, 2, leader.Requeue, 2, 2))
@@ -136,8 +128,7 @@ func TestHeadsOfQueues(t *testing.T) {
 		first.Properties, second.Properties = []byte("a"), []byte("b")
 		r.send(first, second)
 		check("1:a")
-		at, o := r.attach("x")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
+		at, o := r.connect("x", subscription(1, consumer(1)))
 		o.take()
 		check("1:a")
 		request(t, at, leader.Settle{Sub: 1, Number: 1, Answer: leader.Ack, Spans: seqs(1, 1)})
@@ -184,8 +175,7 @@ func TestTheOldestMessageOfAllQueues(t *testing.T) {
 
 func TestStatisticsNeverExceedTheLengthLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{MaxLength: limit(3)})
+		r := newQueue(t, queue.Settings{MaxLength: limit(3)})
 		for i := range 10 {
 			r.publish(fmt.Sprint(i))
 			f, err := r.engine.These(t.Context(), []queue.ID{q1})
@@ -193,5 +183,36 @@ func TestStatisticsNeverExceedTheLengthLimit(t *testing.T) {
 				t.Fatalf("after %d messages: %+v, %v", i+1, f, err)
 			}
 		}
+	})
+}
+
+// Totals follow deliveries, settlements and deletion, and end at zero.
+func TestTotalsMatchTheQueueCounts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, leader.Config{})
+		expect := func(when string, ready, unacked uint64) {
+			t.Helper()
+			synctest.Wait()
+			if got := r.engine.Totals(); got.Ready != ready || got.Unacked != unacked || got.Bytes != ready+unacked {
+				t.Errorf("%s: %+v, want %d ready, %d unacked, of a byte each", when, got, ready, unacked)
+			}
+		}
+		at, o := r.connect("a", subscription(1, consumer(3)))
+		r.publish("1", "2", "3", "4", "5")
+		o.take()
+		expect("three are delivered", 2, 3)
+		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 1, Answer: leader.Ack, Spans: seqs(1, 1)})
+		expect("one is acknowledged", 2, 2)
+		request(t, at, leader.Settle{Sub: 1, Queue: q1, Number: 2, Answer: leader.Requeue, Spans: seqs(2, 2)})
+		expect("one comes back", 3, 1)
+		request(t, at, leader.Release{Sub: 1})
+		expect("the consumer leaves", 4, 0)
+		request(t, at, subscription(2, consumer(2)))
+		expect("another takes two", 2, 2)
+		if _, err := r.engine.Seal(t.Context(), q1, false, false); err != nil {
+			t.Fatal(err)
+		}
+		must(t, r.engine.Forget(t.Context(), q1))
+		expect("the queue is deleted", 0, 0)
 	})
 }

@@ -19,9 +19,8 @@ func reader(messages int, start leader.Start) leader.Consumer {
 }
 
 func newStream(t *testing.T, s queue.Settings) *rig {
-	r := newRig(t, leader.Config{})
 	s.Stream = true
-	r.configure(s)
+	r := newQueue(t, s)
 	return r
 }
 
@@ -36,10 +35,9 @@ func TestAStreamIsReadAndKept(t *testing.T) {
 		r.publish("1", "2")
 		r.publish("3", "4", "5")
 		synctest.Wait()
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{},
-			leader.Subscribe{Sub: 1, Queue: q1, Consumer: reader(2, from(leader.FromFirst))},
-			leader.Subscribe{Sub: 2, Queue: q1, Consumer: reader(9, from(leader.FromFirst))})
+		at, o := r.connect("a",
+			subscription(1, reader(2, from(leader.FromFirst))),
+			subscription(2, reader(9, from(leader.FromFirst))))
 		want(t, "both read all", o.take(), "1:subscribed <nil>", "1:1", "1:2", "2:subscribed <nil>", "2:1", "2:2", "2:3", "2:4", "2:5")
 		unread := func(expected uint64) {
 			t.Helper()
@@ -91,8 +89,7 @@ func TestReaderStartPositions(t *testing.T) {
 			time.Sleep(time.Hour)
 			r.publish("4", "5")
 			synctest.Wait()
-			at, o := r.attach("a")
-			request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: reader(9, c.start)})
+			_, o := r.connect("a", subscription(1, reader(9, c.start)))
 			got := o.take()
 			r.publish("6", "7")
 			got = append(got, o.take()...)
@@ -111,10 +108,9 @@ func TestReaderResumesAtANewLeader(t *testing.T) {
 		r := newStream(t, queue.Settings{})
 		r.publish("1", "2", "3")
 		synctest.Wait()
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{},
-			leader.Subscribe{Sub: 1, Queue: q1, Consumer: reader(2, from(leader.FromFirst))},
-			leader.Subscribe{Sub: 2, Queue: q1, Consumer: reader(9, from(leader.FromNext))})
+		at, o := r.connect("a",
+			subscription(1, reader(2, from(leader.FromFirst))),
+			subscription(2, reader(9, from(leader.FromNext))))
 		want(t, "before", o.take(), "1:subscribed <nil>", "1:1", "1:2", "2:subscribed <nil>")
 		r.changeLeader(resumes, "a")
 		r.publish("4")
@@ -131,13 +127,10 @@ func TestReaderResumesAtANewLeader(t *testing.T) {
 func TestStreamIsReadableBeforeItIsConfigured(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStream(t, queue.Settings{})
-		if err := r.engine.Forget(t.Context(), q1); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.engine.Forget(t.Context(), q1))
 		r.send(withTTL("1", time.Second), withPriority("2", 9))
 		synctest.Wait()
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: reader(9, from(leader.FromFirst))})
+		_, o := r.connect("a", subscription(1, reader(9, from(leader.FromFirst))))
 		want(t, "before it is configured", o.take(), "1:subscribed <nil>", "1:1", "1:2")
 		r.configure(queue.Settings{Stream: true})
 		time.Sleep(time.Minute)
@@ -153,8 +146,7 @@ func TestStreamRefusesGetAndPurge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStream(t, queue.Settings{})
 		r.publish("1")
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Get{Sub: 1, Queue: q1})
+		_, o := r.connect("a", leader.Get{Sub: 1, Queue: q1})
 		want(t, "basic.get", o.take(), "1:got "+leader.ErrStream.Error())
 		if _, err := r.engine.Purge(t.Context(), q1); !errors.Is(err, leader.ErrStream) {
 			t.Errorf("Purge: %v", err)
@@ -189,8 +181,7 @@ func TestRetention(t *testing.T) {
 		if got, n := first(r), r.messages(); got != 103 || n != 5 {
 			t.Errorf("%d messages from %d on, want 5 from 103", n, got)
 		}
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: reader(1, fromSeq(2))})
+		_, o := r.connect("a", subscription(1, reader(1, fromSeq(2))))
 		synctest.Wait()
 		if d, ok := o.events[1].(leader.Deliveries); !ok || d.List[0].Seq != 103 {
 			t.Errorf("a reader at a removed offset got %+v, want the oldest message", o.events)
@@ -237,12 +228,11 @@ func TestReadersShareEachPass(t *testing.T) {
 			r.publish(body, body)
 		}
 		synctest.Wait()
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{})
+		at, o := r.connect("a")
 		for sub := range uint64(3) {
 			c := reader(-1, from(leader.FromFirst))
 			c.Bytes = 500_000
-			request(t, at, leader.Subscribe{Sub: sub, Queue: q1, Consumer: c})
+			request(t, at, subscription(sub, c))
 		}
 		synctest.Wait()
 		got := map[uint64]int{}

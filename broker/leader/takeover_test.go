@@ -17,8 +17,7 @@ import (
 func TestTakeoverWaitsForEdges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(3)})
+		at, o := r.connect("a", subscription(1, consumer(3)))
 		r.publish("1", "2", "3", "4")
 		want(t, "before", o.take(), "1:subscribed <nil>", "1:1", "1:2", "1:3")
 		r.end()
@@ -37,8 +36,7 @@ func TestTakeoverWaitsForEdges(t *testing.T) {
 			},
 			EdgeGone: func(e leader.EdgeID) bool { return e.Node == "dead" },
 		})
-		bt, b := r.attach("b")
-		request(t, bt, leader.Resumed{}, leader.Subscribe{Sub: 7, Queue: q1, Consumer: consumer(10)})
+		_, b := r.connect("b", subscription(7, consumer(10)))
 		want(t, "nothing before a has resumed", b.take(), "7:subscribed <nil>")
 
 		// Edge a holds 1 and 3. It has acknowledged 2, but does not know whether the old leader committed that.
@@ -59,19 +57,18 @@ func TestMessagesPublishedAfterATakeoverAreNotFlagged(t *testing.T) {
 	for _, served := range []bool{true, false} { // whether the new leader serves the queue before the publish
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, leader.Config{})
-			at, o := r.attach("a")
-			request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
+			at, o := r.connect("a", subscription(1, consumer(1)))
 			r.publish("1", "2")
 			want(t, "before", o.take(), "1:subscribed <nil>", "1:1")
 			r.changeLeader(resumes)
 			synctest.Wait()
 			at, o = r.attach("b")
 			if served {
-				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(9)})
+				request(t, at, leader.Resumed{}, subscription(1, consumer(9)))
 				r.publish("3", "4")
 			} else {
 				r.publish("3", "4")
-				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(9)})
+				request(t, at, leader.Resumed{}, subscription(1, consumer(9)))
 			}
 			want(t, "after", o.take(), "1:subscribed <nil>", "1:1*", "1:2*", "1:3", "1:4")
 		})
@@ -90,8 +87,7 @@ func TestTakeoverGrace(t *testing.T) {
 			Announce: func(context.Context, leader.EdgeID) (bool, error) { return false, errors.New("timeout") },
 			Grace:    5 * time.Second,
 		})
-		bt, b := r.attach("b")
-		request(t, bt, leader.Resumed{}, leader.Subscribe{Sub: 7, Queue: q1, Consumer: consumer(10)})
+		_, b := r.connect("b", subscription(7, consumer(10)))
 		want(t, "at once", b.take(), "7:subscribed <nil>")
 		time.Sleep(4900 * time.Millisecond)
 		want(t, "within the grace", b.take())
@@ -104,8 +100,7 @@ func TestTakeoverGrace(t *testing.T) {
 func TestReattachToTheSameLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(3)})
+		at, o := r.connect("a", subscription(1, consumer(3)))
 		r.publish("1", "2", "3", "4")
 		o.take()
 		at.Detach()
@@ -118,13 +113,11 @@ func TestReattachToTheSameLeader(t *testing.T) {
 func TestEdgeThatStaysAwayIsReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(3)})
+		at, o := r.connect("a", subscription(1, consumer(3)))
 		r.publish("1")
 		o.take()
 		at.Detach()
-		bt, b := r.attach("b")
-		request(t, bt, leader.Resumed{}, leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(3)})
+		_, b := r.connect("b", subscription(2, consumer(3)))
 		want(t, "held by a", b.take(), "2:subscribed <nil>")
 		time.Sleep(6 * time.Second)
 		want(t, "after the grace period", b.take(), "2:1*")
@@ -137,7 +130,7 @@ func TestDetachedEdgeGetsNoDeliveries(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		at, o := r.attach("a")
 		c := leader.Consumer{NoAck: true, Messages: -1, Bytes: 1 << 20}
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: c})
+		request(t, at, leader.Resumed{}, subscription(1, c))
 		o.take()
 		at.Detach()
 		r.publish("1", "2")
@@ -151,30 +144,27 @@ func TestDetachedEdgeGetsNoDeliveries(t *testing.T) {
 // After its stream breaks, an edge repeats an unconfirmed requeue.
 func TestRepeatedRequeueCountsOnce(t *testing.T) {
 	for name, known := range map[string]bool{"the leader knows that it is committed": true, "it does not": false} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				log := &slowLog{}
-				r := newRig(t, leader.Config{Log: log})
-				r.configure(queue.Settings{Quorum: true})
-				r.publish("1")
-				at, o := r.attach("a")
-				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
-				want(t, "first", o.take(), "1:subscribed <nil>", "1:1")
-				log.hold(!known)
-				request(t, at, settle(1, 1, leader.Fail, 1, 1))
-				synctest.Wait()
-				at.Detach()
-				at, o = r.attach("a")
-				request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(1), Held: seqs(1, 1)}, leader.Resumed{})
-				synctest.Wait()
-				request(t, at, settle(1, 1, leader.Fail, 1, 1))
-				synctest.Wait()
-				log.hold(false)
-				if got := o.take(); !slices.Contains(got, "1:1*") || !slices.Contains(got, "settled 1") {
-					t.Errorf("again: %q", got)
-				}
-				r.failed(1)
-			})
+		subtest(t, name, func(t *testing.T) {
+			log := &slowLog{}
+			r := newRig(t, leader.Config{Log: log})
+			r.configure(queue.Settings{Quorum: true})
+			r.publish("1")
+			at, o := r.connect("a", subscription(1, consumer(1)))
+			want(t, "first", o.take(), "1:subscribed <nil>", "1:1")
+			log.hold(!known)
+			request(t, at, settle(1, 1, leader.Fail, 1, 1))
+			synctest.Wait()
+			at.Detach()
+			at, o = r.attach("a")
+			request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(1), Held: seqs(1, 1)}, leader.Resumed{})
+			synctest.Wait()
+			request(t, at, settle(1, 1, leader.Fail, 1, 1))
+			synctest.Wait()
+			log.hold(false)
+			if got := o.take(); !slices.Contains(got, "1:1*") || !slices.Contains(got, "settled 1") {
+				t.Errorf("again: %q", got)
+			}
+			r.failed(1)
 		})
 	}
 }
@@ -193,11 +183,9 @@ func (r *rig) failed(times uint32) {
 // to repeat the requeue, so the message must be sent again, once per reconnection.
 func TestResumeDoesNotClaimALostRedelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{Quorum: true})
+		r := newQueue(t, queue.Settings{Quorum: true})
 		r.publish("1")
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(2)})
+		at, o := r.connect("a", subscription(1, consumer(2)))
 		want(t, "first", o.take(), "1:subscribed <nil>", "1:1")
 		request(t, at, settle(1, 1, leader.Fail, 1, 1))
 		for range 3 {
@@ -215,36 +203,33 @@ func TestResumeDoesNotClaimALostRedelivery(t *testing.T) {
 // A repeated requeue also counts once if an earlier leader delivered the message, and after the edge's grace period.
 func TestRepeatedRequeueCountsOnceAtANewLeader(t *testing.T) {
 	for name, away := range map[string]time.Duration{"for a moment": 0, "for long": time.Minute} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				log := &slowLog{}
-				r := newRig(t, leader.Config{Log: log})
-				r.configure(queue.Settings{Quorum: true})
-				r.publish("1")
-				at, o := r.attach("a")
-				request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
-				want(t, "first", o.take(), "1:subscribed <nil>", "1:1")
-				r.end()
-				r.start(leader.Config{Log: log})
-				resume := leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: seqs(1, 1)}
-				at, _ = r.attach("a")
-				request(t, at, resume, leader.Resumed{})
-				synctest.Wait()
-				log.hold(true)
-				request(t, at, settle(1, 1, leader.Fail, 1, 1))
-				synctest.Wait()
-				at.Detach()
-				log.hold(false)
-				time.Sleep(away)
-				resume.Consumer = consumer(1)
-				r.attach("a") // this stream breaks before its first request
-				at, o = r.attach("a")
-				request(t, at, resume, settle(1, 1, leader.Fail, 1, 1), leader.Resumed{})
-				if got := o.take(); !slices.Contains(got, "1:1*") {
-					t.Errorf("again: %q", got)
-				}
-				r.failed(1)
-			})
+		subtest(t, name, func(t *testing.T) {
+			log := &slowLog{}
+			r := newRig(t, leader.Config{Log: log})
+			r.configure(queue.Settings{Quorum: true})
+			r.publish("1")
+			at, o := r.connect("a", subscription(1, consumer(1)))
+			want(t, "first", o.take(), "1:subscribed <nil>", "1:1")
+			r.end()
+			r.start(leader.Config{Log: log})
+			resume := leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: seqs(1, 1)}
+			at, _ = r.attach("a")
+			request(t, at, resume, leader.Resumed{})
+			synctest.Wait()
+			log.hold(true)
+			request(t, at, settle(1, 1, leader.Fail, 1, 1))
+			synctest.Wait()
+			at.Detach()
+			log.hold(false)
+			time.Sleep(away)
+			resume.Consumer = consumer(1)
+			r.attach("a") // this stream breaks before its first request
+			at, o = r.attach("a")
+			request(t, at, resume, settle(1, 1, leader.Fail, 1, 1), leader.Resumed{})
+			if got := o.take(); !slices.Contains(got, "1:1*") {
+				t.Errorf("again: %q", got)
+			}
+			r.failed(1)
 		})
 	}
 }
@@ -255,11 +240,9 @@ func TestAnEarlierDeliveryClaimsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.publish("1")
-		at, a := r.attach("a")
-		request(t, at, leader.Resumed{}, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
+		at, a := r.connect("a", subscription(1, consumer(1)))
 		want(t, "first", a.take(), "1:subscribed <nil>", "1:1")
-		bt, b := r.attach("b")
-		request(t, bt, leader.Resumed{}, leader.Subscribe{Sub: 2, Queue: q1, Consumer: consumer(1)})
+		bt, b := r.connect("b", subscription(2, consumer(1)))
 		request(t, at, settle(1, 1, leader.Fail, 1, 1))
 		want(t, "second", b.take(), "2:subscribed <nil>", "2:1*")
 
@@ -272,8 +255,6 @@ func TestAnEarlierDeliveryClaimsNothing(t *testing.T) {
 		want(t, "the edge that requeued it", a.take(), "settled 1")
 		r.failed(1)
 		request(t, bt, ack)
-		if n := r.messages(); n != 0 {
-			t.Errorf("%d messages are left", n)
-		}
+		r.wantMessages(0)
 	})
 }

@@ -21,15 +21,13 @@ func (r *rig) wantExpired(what string, n int) {
 
 func TestUnusedQueueExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{Expires: limit(10_000)})
-		at, o := r.attach("a")
-		request(t, at, leader.Resumed{})
+		r := newQueue(t, queue.Settings{Expires: limit(10_000)})
+		at, o := r.connect("a")
 		uses := map[string]func(){
 			"a declare": func() { r.counts() },
 			"a get":     func() { request(t, at, leader.Get{Sub: 9, Queue: q1, NoAck: true}) },
 			"a consumer": func() {
-				request(t, at, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)}, leader.Release{Sub: 1})
+				request(t, at, subscription(1, consumer(1)), leader.Release{Sub: 1})
 			},
 			"a setting": func() {
 				r.configure(queue.Settings{Expires: limit(9_900)})
@@ -42,7 +40,7 @@ func TestUnusedQueueExpires(t *testing.T) {
 			o.take()
 			r.wantExpired(name, 0)
 		}
-		request(t, at, leader.Subscribe{Sub: 1, Queue: q1, Consumer: consumer(1)})
+		request(t, at, subscription(1, consumer(1)))
 		time.Sleep(time.Minute)
 		r.wantExpired("while there is a consumer", 0)
 		request(t, at, leader.Cancel{Sub: 1})
@@ -66,8 +64,7 @@ func TestUnusedQueueExpires(t *testing.T) {
 
 func TestDeclareRestartsAQuorumQueuesExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{Quorum: true, Expires: limit(10_000)})
+		r := newQueue(t, queue.Settings{Quorum: true, Expires: limit(10_000)})
 		time.Sleep(9 * time.Second)
 		r.counts()
 		time.Sleep(1100 * time.Millisecond)
@@ -79,8 +76,7 @@ func TestDeclareRestartsAQuorumQueuesExpiry(t *testing.T) {
 
 func TestADeclareAfterTheReportPreventsTheExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{Expires: limit(10_000)})
+		r := newQueue(t, queue.Settings{Expires: limit(10_000)})
 		time.Sleep(10100 * time.Millisecond)
 		r.wantExpired("unused", 1)
 		r.counts()
@@ -93,12 +89,9 @@ func TestADeclareAfterTheReportPreventsTheExpiry(t *testing.T) {
 // The definition may be deleted long after the seal, even under another leader.
 func TestAnExpiredQueueRefusesDeclaresWhileItIsSealed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{Expires: limit(10_000)})
+		r := newQueue(t, queue.Settings{Expires: limit(10_000)})
 		time.Sleep(10100 * time.Millisecond)
-		if err := r.engine.SealExpired(t.Context(), q1); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.engine.SealExpired(t.Context(), q1))
 		refused := func(when string) {
 			t.Helper()
 			if _, err := r.engine.Counts(t.Context(), q1); !errors.Is(err, leader.ErrDying) {
@@ -109,9 +102,7 @@ func TestAnExpiredQueueRefusesDeclaresWhileItIsSealed(t *testing.T) {
 		refused("4 s after the seal")
 		r.changeLeader(resumes)
 		refused("at the next leader")
-		if err := r.engine.Unseal(t.Context(), q1); err != nil {
-			t.Fatal(err)
-		}
+		must(t, r.engine.Unseal(t.Context(), q1))
 		r.counts()
 	})
 }
@@ -132,8 +123,7 @@ func TestADeclareOfAnExpiringQueueNeedsTheLease(t *testing.T) {
 // A new leader cannot know when a queue was last used, so it restarts the expiry period.
 func TestUnusedQueueExpiresAfterATakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, leader.Config{})
-		r.configure(queue.Settings{Expires: limit(10_000)})
+		r := newQueue(t, queue.Settings{Expires: limit(10_000)})
 		time.Sleep(9 * time.Second)
 		r.changeLeader(resumes)
 		time.Sleep(9 * time.Second)
@@ -161,24 +151,21 @@ func TestUnusedQueueIsReportedAfterATakeover(t *testing.T) {
 		},
 	}
 	for name, end := range ends {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := newRig(t, leader.Config{})
-				r.publish("1")
-				r.changeLeader(resumes, "a", "b")
-				end(r)
-				synctest.Wait()
-				if len(r.unused.list()) > 0 {
-					t.Fatalf("unused: %v, and b has not resumed", r.unused.list())
-				}
-				bt, _ := r.attach("b")
-				request(t, bt, leader.Resumed{})
-				time.Sleep(6 * time.Second)
-				synctest.Wait()
-				if fmt.Sprint(r.unused.list()) != "[1]" {
-					t.Fatalf("unused: %v", r.unused.list())
-				}
-			})
+		subtest(t, name, func(t *testing.T) {
+			r := newRig(t, leader.Config{})
+			r.publish("1")
+			r.changeLeader(resumes, "a", "b")
+			end(r)
+			synctest.Wait()
+			if len(r.unused.list()) > 0 {
+				t.Fatalf("unused: %v, and b has not resumed", r.unused.list())
+			}
+			r.connect("b")
+			time.Sleep(6 * time.Second)
+			synctest.Wait()
+			if fmt.Sprint(r.unused.list()) != "[1]" {
+				t.Fatalf("unused: %v", r.unused.list())
+			}
 		})
 	}
 }
@@ -191,8 +178,7 @@ func TestQueuesInUseAreNotReportedAsUnused(t *testing.T) {
 		r.changeLeader(resumes, "a", "b")
 		at, _ := r.attach("a")
 		request(t, at, leader.Resume{Sub: 1, Queue: q1, Cancelled: true, Get: true, Held: seqs(1, 1)}, leader.Resumed{})
-		bt, _ := r.attach("b")
-		request(t, bt, leader.Resumed{})
+		bt, _ := r.connect("b")
 		synctest.Wait()
 		if len(r.unused.list()) > 0 {
 			t.Fatalf("unused: %v after a get", r.unused.list())
