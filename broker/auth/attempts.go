@@ -8,26 +8,25 @@ import (
 	"sync"
 )
 
-// sourcesMax bounds the sources that are told apart: where more come, counting begins anew.
+// sourcesMax limits the number of tracked sources. When it is reached, the per-source counts are reset.
 const sourcesMax = 10_000
 
-// userNameMax is how many bytes of a name are kept: a shortstr's.
+// userNameMax is the length at which user names are truncated: that of an AMQP short string.
 const userNameMax = 255
 
-// Attempts counts who tried to log in on this node, since it began or the last Reset. The
-// zero value counts by protocol alone.
+// Attempts counts login attempts on this node since startup or the last Reset. The zero value counts by protocol only.
 type Attempts struct {
-	Sources bool // tells apart where clients come from and whom they claim to be
+	Sources bool // also count by client address and user name
 
 	mu        sync.Mutex
 	protocols map[Source]Tally
 	sources   map[Source]Tally
 }
 
-// Source is where attempts come from; Address and User are "" where only protocols count.
+// Source identifies the origin of login attempts. Address and User are "" in per-protocol totals.
 type Source struct{ Protocol, Address, User string }
 
-// Tally is what became of attempts.
+// Tally counts login attempts by outcome.
 type Tally struct{ Succeeded, Failed uint64 }
 
 // SourceTally is a Source with its Tally.
@@ -36,7 +35,7 @@ type SourceTally struct {
 	Tally
 }
 
-// Count adds an attempt. User is "" where it did not come to say who it is.
+// Count records a login attempt. user is "" if the attempt failed before the client sent a name.
 func (a *Attempts) Count(protocol string, peer net.Addr, user string, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -44,8 +43,8 @@ func (a *Attempts) Count(protocol string, peer net.Addr, user string, ok bool) {
 		a.protocols, a.sources = make(map[Source]Tally), make(map[Source]Tally)
 	}
 	add(a.protocols, Source{Protocol: protocol}, ok)
-	// A name may be a part of what holds the password, too, and longer than any user's.
-	// It becomes a Prometheus label, so names that would be shown alike are counted together.
+	// The name may be overlong, or share memory with the password, so it is truncated and copied. It becomes a
+	// Prometheus label, so names that would be shown alike are counted together.
 	user = strings.ToValidUTF8(user[:min(len(user), userNameMax)], "\uFFFD")
 	source := Source{protocol, (Credentials{Peer: peer}).Address(), strings.Clone(user)}
 	if !a.Sources || (source.Address == "" && user == "") {
@@ -67,10 +66,10 @@ func add(to map[Source]Tally, s Source, ok bool) {
 	to[s] = t
 }
 
-// Protocols are the sums of each protocol.
+// Protocols returns the totals for each protocol.
 func (a *Attempts) Protocols() []SourceTally { return a.sorted(&a.protocols) }
 
-// BySource are those of each source.
+// BySource returns the totals for each source.
 func (a *Attempts) BySource() []SourceTally { return a.sorted(&a.sources) }
 
 func (a *Attempts) sorted(from *map[Source]Tally) []SourceTally {
@@ -86,7 +85,7 @@ func (a *Attempts) sorted(from *map[Source]Tally) []SourceTally {
 	return list
 }
 
-// Reset begins anew.
+// Reset clears all counts.
 func (a *Attempts) Reset() {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -21,7 +21,7 @@ import (
 	"github.com/warrenmq/warren/broker/pattern"
 )
 
-// The kinds of refusal, each with AMQP's reply code.
+// Error kinds, with their AMQP reply codes.
 var (
 	ErrRefused          = errors.New("access refused")                   // 403: wrong credentials, or no permission
 	ErrNotAllowed       = errors.New("not allowed")                      // 530: no access to the vhost
@@ -29,11 +29,11 @@ var (
 	ErrUnknownMechanism = errors.New("unknown authentication mechanism") // 503
 )
 
-// ErrLoopbackOnly is ErrRefused for a user whose credentials are right, but who is not let in from there.
+// ErrLoopbackOnly is the ErrRefused for a loopback-only user who connects remotely with valid credentials.
 var ErrLoopbackOnly = fmt.Errorf("%w: the user may connect only from localhost", ErrRefused)
 
-// Error is a refusal: its kind for errors.Is, the text that RabbitMQ tells the
-// client, and the reason, which is for the log alone.
+// Error is an authentication or authorization failure. Kind is for errors.Is, Text is the RabbitMQ-compatible message
+// for the client, and Reason is only logged.
 type Error struct {
 	Kind   error
 	Text   string
@@ -59,52 +59,50 @@ type User struct {
 	Tags             []string
 }
 
-// Permission is what a user may do in a vhost: three regular expressions for the
-// names of queues and exchanges.
+// Permission holds a user's permissions in a vhost, as regular expressions for queue and exchange names.
 type Permission struct {
 	User, VHost            string
 	Configure, Write, Read string
 }
 
-// TopicPermission confines a user in one exchange of a vhost by routing keys: two
-// regular expressions, in which {username}, {vhost} and, in MQTT, {client_id} stand for the client's. A
-// user without one for an exchange is not confined there.
+// TopicPermission restricts the routing keys that a user may use on one exchange. Write and Read are regular
+// expressions in which {username}, {vhost} and, for MQTT, {client_id} are expanded. Without a TopicPermission for an
+// exchange, all keys are allowed.
 type TopicPermission struct {
 	User, VHost, Exchange string
 	Write, Read           string
 }
 
-// Config says where users are found. The functions are called from many goroutines.
+// Config configures a Checker. Its functions are called concurrently.
 type Config struct {
 	User       func(name string) (User, bool)
 	Permission func(user, vhost string) (Permission, bool)
-	// TopicPermission may be nil: then nobody is confined.
+	// TopicPermission may be nil, which allows all routing keys.
 	TopicPermission func(user, vhost, exchange string) (TopicPermission, bool)
-	VHost           func(name string) bool // whether it exists
+	VHost           func(name string) bool // reports whether a vhost exists
 	// LoopbackUsers may connect from loopback addresses only.
 	LoopbackUsers []string
-	// Backends are asked in order who a client is; nil: the users of this Config alone.
+	// Backends are tried in order to authenticate a client. If nil, only the internal users are used.
 	Backends []Step
 	// Mechanisms are offered to clients; nil: DefaultMechanisms.
 	Mechanisms []string
 	CertLogin  CertLogin // for EXTERNAL
-	Attempts   *Attempts // to log in; nil: nobody counts them
-	// AnonymousUser is who clients are that do not say, with mechanism ANONYMOUS; "":
-	// nobody is let in like that.
+	Attempts   *Attempts // counts login attempts; may be nil
+	// AnonymousUser is the user for the ANONYMOUS mechanism. "" disables anonymous logins.
 	AnonymousUser string
 }
 
-// DefaultLoopbackUsers are those of a RabbitMQ that was not told otherwise.
+// DefaultLoopbackUsers returns RabbitMQ's default for loopback_users.
 func DefaultLoopbackUsers() []string { return []string{"guest"} }
 
-// Checker logs clients in. It is safe for concurrent use, and a Backend itself: that
-// of the users that Config knows, whose rights are looked at with every use.
+// Checker authenticates clients. It is also the internal Backend, which looks up permissions through Config on every
+// check. It is safe for concurrent use.
 type Checker struct {
 	cfg       Config
 	passwords *verified
 
 	mu       sync.Mutex
-	patterns map[string]*pattern.Pattern // by expression; nil for one that is none
+	patterns map[string]*pattern.Pattern // by expression; nil if the expression is invalid
 }
 
 // New returns a Checker.

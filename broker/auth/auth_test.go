@@ -99,7 +99,7 @@ func TestLogin(t *testing.T) {
 	}
 }
 
-// TestHashesOfRabbitMQ holds hashes that RabbitMQ's documentation and definitions files give.
+// The hashes come from RabbitMQ's documentation and definitions files.
 func TestHashesOfRabbitMQ(t *testing.T) {
 	for _, tt := range []struct{ name, algorithm, hash, password string }{
 		{"the documentation's example", SHA256, "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR", "test12"},
@@ -123,7 +123,7 @@ func TestHashesOfRabbitMQ(t *testing.T) {
 	}
 }
 
-// known is a user whose password does not matter.
+// known logs a user in without checking a password.
 func known(t *testing.T, c *Checker, name string) *Identity {
 	t.Helper()
 	id, err := c.identify(t.Context(), Credentials{User: name, Proven: true, Peer: tcp("::1")})
@@ -178,7 +178,7 @@ func TestExpressions(t *testing.T) {
 		{"what looks ahead refuses, too", "^(?!amq[.])", "amq.q", false},
 		{"what is no expression grants nothing", "(", "(", false},
 	} {
-		for range 2 { // compiled once, then kept
+		for range 2 { // the second pass uses the cached pattern
 			if got := c.grants(tt.expression, tt.on); got != tt.want {
 				t.Errorf("%s: grants(%q, %q) = %v", tt.name, tt.expression, tt.on, got)
 			}
@@ -247,7 +247,7 @@ func TestPasswordRules(t *testing.T) {
 		rule           PasswordRule
 		password, want string
 	}{
-		{PasswordRule{MinLength: 5, Pattern: digit}, "", ""}, // neither counts
+		{PasswordRule{MinLength: 5, Pattern: digit}, "", ""}, // no validator is selected
 		{PasswordRule{By: MinPasswordLength, MinLength: 5}, "abcde", ""},
 		{PasswordRule{By: MinPasswordLength, MinLength: 5}, "abcd", "minimum required password length is 5"},
 		{PasswordRule{By: PasswordPattern, Pattern: digit}, "a1b", ""},

@@ -7,31 +7,30 @@ import (
 	"time"
 )
 
-// Backend knows users, what they may do, or both.
+// Backend authenticates users, authorizes them, or both.
 type Backend interface {
-	// Name is RabbitMQ's for such a backend.
+	// Name returns RabbitMQ's name for the backend.
 	Name() string
-	// Authenticate says who shows these credentials. An error is why nobody is
-	// logged in, for the log; it holds no secret.
+	// Authenticate verifies the credentials and returns the account. Errors are logged, so they must not contain
+	// secrets.
 	Authenticate(ctx context.Context, c Credentials) (Account, error)
-	// Authorize says what a user may do whom another backend has authenticated.
+	// Authorize returns the permissions of a user that another backend has authenticated.
 	Authorize(ctx context.Context, c Credentials) (Account, error)
 }
 
-// Credentials are what a client claims, and how it is connected.
+// Credentials hold a client's login details and describe its connection.
 type Credentials struct {
 	User, Password string
-	// Proven says that there is no password: the user was found out by other means,
-	// such as its certificate.
+	// Proven means that the user was authenticated without a password, for example by a client certificate.
 	Proven bool
 	Peer   net.Addr
-	// Tags are those by the word of who has authenticated the user, for Authorize.
+	// Tags are the tags from the authenticating backend. They are set for Authorize.
 	Tags []string
 	// ClientID and VHost are known at login only for MQTT clients. ClientID fills {client_id} in topic permissions.
 	ClientID, VHost string
 }
 
-// Address is the client's IP address, or "" where it has none.
+// Address returns the client's IP address, or "" if it has none.
 func (c Credentials) Address() string {
 	if peer, ok := c.Peer.(*net.TCPAddr); ok {
 		return peer.IP.String()
@@ -39,15 +38,14 @@ func (c Credentials) Address() string {
 	return ""
 }
 
-// Account is a user as one backend knows it.
+// Account is a user and the permissions that one backend grants it.
 type Account struct {
 	User   string
 	Rights Rights
 }
 
-// Rights are what a user may do by the word of one backend. They are asked with
-// every use, and bound their own time. An error refuses, too; a *Refusal among them
-// is told to the client.
+// Rights are the permissions that one backend grants a user. The methods are called for every check and must enforce
+// their own timeouts. An error denies access; the text of a *Refusal is sent to the client.
 type Rights interface {
 	Tags() []string
 	MayEnter(vhost string) (bool, error)
@@ -55,32 +53,33 @@ type Rights interface {
 	MayRoute(a Access, exchange Resource, routingKey string) (bool, error)
 }
 
-// Expiring rights end by themselves.
+// Expiring is implemented by Rights that can expire, such as those from a token.
 type Expiring interface {
-	// Expires is when, or the zero time.
+	// Expires returns the expiry time, or zero if there is none.
 	Expires() time.Time
-	// Renew makes them anew from a client's next secret.
+	// Renew returns the permissions for the client's new secret.
 	Renew(ctx context.Context, secret string) (Rights, error)
 }
 
-// ErrUnavailable is the reason of a backend that knows nothing because somebody else did not
-// answer it. It refuses all the same, and is asked again.
+// ErrUnavailable means that a backend could not reach the service it depends on. Access is denied, but the result is
+// not cached.
 var ErrUnavailable = errors.New("authentication backend unavailable")
 
-// Refusal is a reason that a client may be told.
+// Refusal is a denial whose reason may be sent to the client.
 type Refusal struct{ Text string }
 
 func (r *Refusal) Error() string { return r.Text }
 
-// Step is one place in the chain of backends. The zero Step is the Checker's own users.
+// Step is one element in the chain of backends. The zero Step uses the internal backend.
 type Step struct {
-	// Authenticates says who the client is; nil: the Checker's own users.
+	// Authenticates is the authentication backend. nil means the internal backend.
 	Authenticates Backend
-	// Authorizes all must grant what the client wants to do; nil: Authenticates. One that is nil is the Checker's own users.
+	// Authorizes lists the backends that must all grant an operation. It defaults to Authenticates. A nil element means
+	// the internal backend.
 	Authorizes []Backend
 }
 
-// internal puts own where a Step names nobody.
+// internal replaces the Step's nil backends with own.
 func (s *Step) internal(own Backend) {
 	if s.Authenticates == nil {
 		s.Authenticates = own

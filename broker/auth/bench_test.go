@@ -17,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth/remote"
 )
 
-// What a login costs, by who knows the client and whether it has just been there (ARCHITECTURE.md).
+// BenchmarkLogin measures first and repeated logins for each backend. See docs/internals/metadata.md.
 func BenchmarkLogin(b *testing.B) {
 	const password = "correct horse battery staple"
 	user := auth.User{Name: "u", PasswordHash: auth.HashPassword(password, [4]byte{1, 2, 3, 4})}
@@ -53,7 +53,7 @@ func BenchmarkLogin(b *testing.B) {
 
 func always(backend auth.Backend) func() auth.Backend { return func() auth.Backend { return backend } }
 
-// tokens makes backends that have seen no token yet, and one that is good.
+// tokens returns a constructor for OAuth 2 backends with an empty cache, and a valid token.
 func tokens(b *testing.B) (backend func() auth.Backend, token string) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -77,7 +77,7 @@ func tokens(b *testing.B) (backend func() auth.Backend, token string) {
 	}, token
 }
 
-// service is one on this machine that lets everybody in.
+// service returns an HTTP backend whose local server allows every request.
 func service(b *testing.B) auth.Backend {
 	there := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "allow") }))
 	b.Cleanup(there.Close)

@@ -17,33 +17,33 @@ const (
 	cachedMax        = 10_000 // logins
 )
 
-// Cache is a backend that keeps for a while what another one says, of users and of what they
-// may do. It holds no passwords, only their hashes with a salt of its own.
+// Cache is a backend that caches the logins and permission checks of another backend. It stores only salted hashes of
+// passwords.
 type Cache struct {
 	Of       Backend
-	Time     time.Duration // 0: 15 s
-	Refusals bool          // are kept, too
+	Time     time.Duration // default 15 s
+	Refusals bool          // also cache denials
 
 	once   sync.Once
 	salt   [32]byte
 	logins Memory[[sha256.Size]byte, login]
 }
 
-// login is what a backend said of credentials.
+// login is a cached login result.
 type login struct {
 	account Account
 	err     error
 }
 
-// Name is RabbitMQ's.
+// Name returns RabbitMQ's name for the backend.
 func (c *Cache) Name() string { return "rabbit_auth_backend_cache" }
 
-// Authenticate asks once in a while.
+// Authenticate returns the cached result, or calls the wrapped backend.
 func (c *Cache) Authenticate(ctx context.Context, claim Credentials) (Account, error) {
 	return c.login("authenticate", claim, func() (Account, error) { return c.Of.Authenticate(ctx, claim) })
 }
 
-// Authorize asks once in a while.
+// Authorize returns the cached result, or calls the wrapped backend.
 func (c *Cache) Authorize(ctx context.Context, claim Credentials) (Account, error) {
 	return c.login("authorize", claim, func() (Account, error) { return c.Of.Authorize(ctx, claim) })
 }
@@ -65,11 +65,10 @@ func (c *Cache) login(what string, claim Credentials, ask func() (Account, error
 	return account, err
 }
 
-// key stands for credentials. The client's address belongs to them: what it may do can depend
-// on where it is.
+// key returns the cache key for credentials. It includes the client's address, because permissions can depend on it.
 func (c *Cache) key(what string, claim Credentials) (key [sha256.Size]byte) {
 	c.once.Do(func() {
-		rand.Read(c.salt[:]) // which never fails
+		rand.Read(c.salt[:]) // never fails
 		c.logins.Max = cachedMax
 	})
 	h := hmac.New(sha256.New, c.salt[:])

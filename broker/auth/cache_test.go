@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// counted is a backend that counts its questions, and rights that count theirs.
+// counted is a Backend and Rights that counts the calls it receives.
 type counted struct {
 	err           error
 	granted       bool
@@ -40,7 +40,7 @@ func TestB12CachedLogins(t *testing.T) {
 		name     string
 		err      error
 		refusals bool
-		want     int // questions for three logins, the last of them after the time
+		want     int // backend calls for three logins, the last after the cache entry expires
 	}{
 		{"who is known", nil, false, 2},
 		{"who is refused", errors.New("no"), false, 3},
@@ -116,7 +116,7 @@ func TestB12RememberedRights(t *testing.T) {
 		round(true, 0)
 		time.Sleep(time.Minute)
 		round(false, len(questions))
-		round(false, len(questions)) // refusals are asked again
+		round(false, len(questions)) // denials are not cached
 		b.granted = true
 		round(true, len(questions))
 		for i := range 2 * maxCachedChecks {
@@ -128,7 +128,7 @@ func TestB12RememberedRights(t *testing.T) {
 	})
 }
 
-// ending rights are good for a second.
+// ending is a Rights with an expiry time.
 type ending struct {
 	*counted
 	end time.Time
@@ -137,7 +137,7 @@ type ending struct {
 func (e ending) Expires() time.Time                            { return e.end }
 func (e ending) Renew(context.Context, string) (Rights, error) { return e, nil }
 
-// A tag that a secret gave goes with it, also when the secret was good for ever.
+// Renewing a secret drops the tags of the old one, even if the old one never expires.
 func TestB19TagsOfTheFormerSecretGo(t *testing.T) {
 	for name, c := range map[string]struct {
 		rights Rights
@@ -170,7 +170,7 @@ func TestB12NothingIsKeptBeyondItsEnd(t *testing.T) {
 	})
 }
 
-// The backend that says who a client is and the one that says what it may do both give tags.
+// Both the authentication backend and the authorization backend contribute tags.
 func TestB12TwoBackends(t *testing.T) {
 	known := &counted{}
 	c := New(Config{

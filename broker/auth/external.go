@@ -11,11 +11,11 @@ import (
 	"strings"
 )
 
-// CertLogin says which name in a client's certificate is that of its user (B9).
+// CertLogin selects the field of a client certificate that holds the user name (compatibility row B9).
 type CertLogin struct {
 	From     CertField
 	SANType  SANType // with SubjectAltName
-	SANIndex int     // likewise, counted from 0 among those of the type
+	SANIndex int     // with SubjectAltName: zero-based index among the names of SANType
 }
 
 // CertField is a part of a certificate. The zero value is RabbitMQ's default.
@@ -85,7 +85,7 @@ func (l CertLogin) alternatives(cert *x509.Certificate) (names []string) {
 
 var oidCommonName = asn1.ObjectIdentifier{2, 5, 4, 3}
 
-// commonName joins several with commas.
+// commonName returns the subject's common names, joined with commas.
 func commonName(cert *x509.Certificate) string {
 	var names []string
 	for _, part := range cert.Subject.Names {
@@ -96,15 +96,15 @@ func commonName(cert *x509.Certificate) string {
 	return strings.Join(names, ",")
 }
 
-// attributes are RabbitMQ's names of what a distinguished name is made of.
+// attributes maps the OIDs in a distinguished name to RabbitMQ's names for them.
 var attributes = map[string]string{
 	"2.5.4.4": "SN", "2.5.4.42": "GIVENNAME", "2.5.4.43": "INITIALS", "2.5.4.44": "GENERATIONQUALIFIER", "2.5.4.3": "CN", "2.5.4.7": "L",
 	"2.5.4.8": "ST", "2.5.4.10": "O", "2.5.4.11": "OU", "2.5.4.12": "TITLE", "2.5.4.6": "C", "2.5.4.5": "SERIALNUMBER", "2.5.4.65": "PSEUDONYM",
 	"0.9.2342.19200300.100.1.25": "DC", "1.2.840.113549.1.9.1": "EMAILADDRESS", "0.9.2342.19200300.100.1.1": "UID",
 }
 
-// Subject writes a distinguished name as RabbitMQ does (RFC 4514): the last part comes
-// first. It is "" for what is none.
+// Subject formats a distinguished name as RabbitMQ does (RFC 4514), last component first. It returns "" for invalid
+// input.
 func Subject(raw []byte) string {
 	var name pkix.RDNSequence
 	if rest, err := asn1.Unmarshal(raw, &name); err != nil || len(rest) > 0 {
@@ -125,8 +125,7 @@ func Subject(raw []byte) string {
 	return strings.Join(parts, ",")
 }
 
-// escapeValue marks what has a meaning in a distinguished name, and all that is not
-// printable ASCII.
+// escapeValue escapes the special characters of a distinguished name, and bytes that are not printable ASCII.
 func escapeValue(value string) string {
 	var b strings.Builder
 	for i := range len(value) {

@@ -17,7 +17,7 @@ import (
 	"testing"
 )
 
-// shown is the state of a TLS connection whose client has shown a certificate.
+// shown returns the state of a TLS connection with a client certificate.
 func shown(t *testing.T, verified bool) *tls.ConnectionState {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

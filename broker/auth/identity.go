@@ -12,24 +12,24 @@ import (
 // impersonator is the tag of users that may publish under another's name.
 const impersonator = "impersonator"
 
-// Identity is a client that has logged in. What it may do is asked anew with each
-// use, and all backends that authorize it must agree. It is constant.
+// Identity is an authenticated client. Permissions are checked on every use, and all its authorization backends must
+// grant them. An Identity is immutable.
 type Identity struct {
 	Name   string
 	peer   net.Addr
 	vhost  func(name string) bool
-	known  Rights // by the word of who has authenticated it: for its tags alone; may be nil
+	known  Rights // from the authentication backend, used only for tags; may be nil
 	grants []grant
 }
 
-// grant is what one backend lets the user do.
+// grant holds the permissions from one backend.
 type grant struct {
 	backend     string
 	permissions Rights
 }
 
-// Trusted is who may do everything: the operator of this machine, who has no name among the
-// users. vhost says which vhosts exist.
+// Trusted returns an Identity with all permissions for the local operator, who is not a stored user. vhost reports
+// whether a vhost exists.
 func Trusted(name string, vhost func(name string) bool) *Identity {
 	return &Identity{Name: name, vhost: vhost}
 }
@@ -48,7 +48,7 @@ func (id *Identity) Internal() bool {
 	})
 }
 
-// Tags are the user's, by the word of who has authenticated it and of all who authorize it.
+// Tags returns the user's tags from the authentication backend and all authorization backends.
 func (id *Identity) Tags() (tags []string) {
 	add := func(rights Rights) {
 		for _, tag := range rights.Tags() {
@@ -66,10 +66,10 @@ func (id *Identity) Tags() (tags []string) {
 	return tags
 }
 
-// Impersonates tells whether the user may publish under another's user-id (G8).
+// Impersonates reports whether the user may publish with another user's user-id (compatibility row G8).
 func (id *Identity) Impersonates() bool { return slices.Contains(id.Tags(), impersonator) }
 
-// VHostAccess refuses a vhost that does not exist or that the user has no permission in.
+// VHostAccess returns an error if the vhost does not exist or the user has no access to it.
 func (id *Identity) VHostAccess(vhost string) error {
 	if !id.vhost(vhost) {
 		return &Error{Kind: ErrNotAllowed, Text: fmt.Sprintf("vhost %s not found", vhost)}
@@ -79,17 +79,17 @@ func (id *Identity) VHostAccess(vhost string) error {
 	})
 }
 
-// CheckAccess refuses what the user may not do with a resource.
+// CheckAccess returns an error if the user lacks the given access to a resource.
 func (id *Identity) CheckAccess(a Access, r Resource) error {
 	return id.check(ErrRefused, func(rights Rights) (bool, error) { return rights.May(a, r) }, func() string {
 		return fmt.Sprintf("%s access to %v refused for user '%s'", a, r, id.Name)
 	})
 }
 
-// CheckAnyAccess refuses when no kind of access is granted, which is what a passive declare needs.
+// CheckAnyAccess returns an error unless the user has some access to the resource, as a passive declare requires.
 func (id *Identity) CheckAnyAccess(r Resource) error {
 	var err error
-	for _, a := range [...]Access{Read, Write, Configure} { // the last refusal is told
+	for _, a := range [...]Access{Read, Write, Configure} { // the last error is returned
 		if err = id.CheckAccess(a, r); err == nil {
 			return nil
 		}
@@ -97,9 +97,8 @@ func (id *Identity) CheckAnyAccess(r Resource) error {
 	return err
 }
 
-// CheckTopicAccess refuses a routing key of a topic exchange that the user is kept
-// from (K12). Its caller has checked access to the exchange itself, and that it is a
-// topic exchange.
+// CheckTopicAccess returns an error if topic permissions deny the routing key (compatibility row K12). The caller must
+// have checked access to the exchange, and that it is a topic exchange.
 func (id *Identity) CheckTopicAccess(a Access, exchange Resource, routingKey string) error {
 	return id.check(ErrRefused, func(r Rights) (bool, error) { return r.MayRoute(a, exchange, routingKey) }, func() string {
 		return fmt.Sprintf("%s access to topic '%s' in exchange '%s' in vhost '%s' refused for user '%s'",
@@ -107,8 +106,8 @@ func (id *Identity) CheckTopicAccess(a Access, exchange Resource, routingKey str
 	})
 }
 
-// AnyTopic tells whether the user is kept from no routing key of a topic exchange. Only of
-// stored rights is that known beforehand: others are taken to confine it.
+// AnyTopic reports whether the user may use every routing key on a topic exchange. Only the internal backend can know
+// this in advance, so the result is false with any other backend.
 func (id *Identity) AnyTopic(exchange Resource) bool {
 	return !slices.ContainsFunc(id.grants, func(g grant) bool {
 		s, known := g.permissions.(*stored)
@@ -116,7 +115,7 @@ func (id *Identity) AnyTopic(exchange Resource) bool {
 	})
 }
 
-// check asks all backends, and refuses with text when one does not grant it.
+// check queries all backends, and returns an error with text if any of them denies access.
 func (id *Identity) check(kind error, granted func(Rights) (bool, error), text func() string) error {
 	for _, g := range id.grants {
 		ok, err := granted(g.permissions)
@@ -135,7 +134,7 @@ func (id *Identity) check(kind error, granted func(Rights) (bool, error), text f
 	return nil
 }
 
-// Expires is when the first of its rights ends, or the zero time.
+// Expires returns the earliest expiry time of the user's permissions, or zero if there is none.
 func (id *Identity) Expires() (at time.Time) {
 	for _, g := range id.grants {
 		if e, ok := g.permissions.(Expiring); ok {
@@ -147,8 +146,8 @@ func (id *Identity) Expires() (at time.Time) {
 	return at
 }
 
-// Renew is the same client with its next secret (B19). Of users whose credentials do
-// not expire any will do.
+// Renew returns the client's Identity for a new secret (compatibility row B19). If its credentials do not expire, any
+// secret is accepted.
 func (id *Identity) Renew(ctx context.Context, secret string) (*Identity, error) {
 	next := *id
 	next.grants = slices.Clone(id.grants)
@@ -163,7 +162,7 @@ func (id *Identity) Renew(ctx context.Context, secret string) (*Identity, error)
 		}
 		next.grants[i].permissions = rights
 		if ofSecret(g.permissions) {
-			next.known = nil // a tag that the former secret gave must not outlive it
+			next.known = nil // tags from the old secret must not outlive it
 		}
 	}
 	return &next, nil

@@ -5,16 +5,16 @@ import (
 	"fmt"
 )
 
-// Name is RabbitMQ's for the users that the broker stores.
+// Name returns RabbitMQ's name for the internal backend.
 func (c *Checker) Name() string { return "rabbit_auth_backend_internal" }
 
-// Authenticate compares the password.
+// Authenticate checks the password of a stored user.
 func (c *Checker) Authenticate(ctx context.Context, claim Credentials) (Account, error) {
 	if claim.Proven {
 		return c.Authorize(ctx, claim)
 	}
 	u, known := c.cfg.User(claim.User)
-	match, err := c.passwords.check(ctx, &u, claim.Password) // of an unknown user, too: but for PBKDF2 the time taken does not tell
+	match, err := c.passwords.check(ctx, &u, claim.Password) // also for unknown users, to hide them from timing (except with PBKDF2)
 	if err != nil {
 		return Account{}, err
 	}
@@ -24,7 +24,7 @@ func (c *Checker) Authenticate(ctx context.Context, claim Credentials) (Account,
 	return c.account(claim), nil
 }
 
-// Authorize knows stored users only.
+// Authorize returns the permissions of a stored user.
 func (c *Checker) Authorize(_ context.Context, claim Credentials) (Account, error) {
 	if _, known := c.cfg.User(claim.User); !known {
 		return Account{}, fmt.Errorf("user '%s' - invalid credentials", claim.User)
@@ -36,7 +36,7 @@ func (c *Checker) account(claim Credentials) Account {
 	return Account{claim.User, &stored{c, claim.User, claim.ClientID}}
 }
 
-// stored are the rights of a stored user, as they stand.
+// stored implements Rights by looking up a stored user's current permissions.
 type stored struct {
 	c        *Checker
 	user     string

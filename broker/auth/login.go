@@ -11,13 +11,13 @@ import (
 	"unicode/utf8"
 )
 
-// Attempt is what a client shows to log in.
+// Attempt is a client's login request.
 type Attempt struct {
-	Protocol  string // for Config.Attempts; "": it is not counted
+	Protocol  string // label for Config.Attempts; "" disables counting
 	Mechanism string
 	Response  []byte
-	Peer      net.Addr             // where it comes from in truth, whatever stands between
-	TLS       *tls.ConnectionState // nil: plain
+	Peer      net.Addr             // the client's real address, even behind a proxy
+	TLS       *tls.ConnectionState // nil without TLS
 
 	// WithoutSASL marks a protocol that negotiates no mechanism. Mechanism then need not be among those on offer,
 	// and PLAIN takes User and Password in place of Response.
@@ -27,7 +27,7 @@ type Attempt struct {
 	ClientID, VHost string
 }
 
-// Login says who a client is. A refusal is an *Error of kind ErrRefused.
+// Login authenticates a client. A rejected login returns an *Error of kind ErrRefused.
 func (c *Checker) Login(ctx context.Context, a Attempt) (id *Identity, err error) {
 	claim, err := c.claim(a)
 	if err == nil {
@@ -45,7 +45,7 @@ func (c *Checker) Login(ctx context.Context, a Attempt) (id *Identity, err error
 	return id, err
 }
 
-// refusedLogin tells the client nothing of the reason.
+// refusedLogin returns a login error that hides the reason from the client.
 func refusedLogin(mechanism string, reason error) error {
 	kind := ErrRefused
 	if errors.Is(reason, ErrLoopbackOnly) {
@@ -55,8 +55,8 @@ func refusedLogin(mechanism string, reason error) error {
 		"Login was refused using authentication mechanism %s. For details see the broker logfile.", mechanism)}
 }
 
-// LoginPassword is Login for protocols without SASL, whatever mechanisms there are. It is not
-// counted.
+// LoginPassword is Login for protocols without SASL. It ignores Config.Mechanisms and is not counted in
+// Config.Attempts.
 func (c *Checker) LoginPassword(ctx context.Context, user, password string, peer net.Addr) (*Identity, error) {
 	id, err := c.identify(ctx, Credentials{User: user, Password: password, Peer: peer})
 	if err != nil {
@@ -65,7 +65,7 @@ func (c *Checker) LoginPassword(ctx context.Context, user, password string, peer
 	return id, nil
 }
 
-// identify asks the backends in turn: the first that knows the client counts.
+// identify tries the backends in order and uses the first that accepts the client.
 func (c *Checker) identify(ctx context.Context, claim Credentials) (*Identity, error) {
 	if claim.Password == "" && !claim.Proven {
 		return nil, fmt.Errorf("user '%s' attempted to log in with a blank password", claim.User)
@@ -88,7 +88,7 @@ func (c *Checker) identify(ctx context.Context, claim Credentials) (*Identity, e
 	return nil, errors.New(strings.Join(refusals, "; "))
 }
 
-// isLoopback tells addresses of this machine: loopback ones and Unix sockets.
+// isLoopback reports whether peer is a loopback address or a Unix socket.
 func isLoopback(peer net.Addr) bool {
 	switch a := peer.(type) {
 	case *net.TCPAddr:

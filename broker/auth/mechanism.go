@@ -9,14 +9,14 @@ import (
 const (
 	Plain     = "PLAIN"
 	AMQPlain  = "AMQPLAIN"
-	External  = "EXTERNAL"  // the user that a client's certificate names
-	Anonymous = "ANONYMOUS" // everybody is Config.AnonymousUser
+	External  = "EXTERNAL"  // the user name comes from the client certificate
+	Anonymous = "ANONYMOUS" // the client logs in as Config.AnonymousUser
 )
 
-// DefaultMechanisms are those that need nothing to be set.
+// DefaultMechanisms returns the mechanisms that need no configuration.
 func DefaultMechanisms() []string { return []string{Plain, AMQPlain} }
 
-// CheckMechanism refuses a name that is none.
+// CheckMechanism returns an error for an unknown mechanism.
 func CheckMechanism(name string) error {
 	if known := []string{Plain, AMQPlain, External, Anonymous}; !slices.Contains(known, name) {
 		return fmt.Errorf("unknown SASL mechanism %q; choose from %v", name, known)
@@ -24,7 +24,7 @@ func CheckMechanism(name string) error {
 	return nil
 }
 
-// Offer lists the mechanisms for a client that is connected as a says.
+// Offer lists the mechanisms that are available on the attempt's connection.
 func (c *Checker) Offer(a Attempt) (names []string) {
 	for _, name := range c.cfg.Mechanisms {
 		if (name == External && a.TLS == nil) || (name == Anonymous && c.cfg.AnonymousUser == "") {
@@ -35,7 +35,7 @@ func (c *Checker) Offer(a Attempt) (names []string) {
 	return names
 }
 
-// claim reads what a client shows.
+// claim extracts the credentials from a login attempt.
 func (c *Checker) claim(a Attempt) (claim Credentials, err error) {
 	switch {
 	case a.WithoutSASL && a.Mechanism == Plain:

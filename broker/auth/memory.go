@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Memory keeps answers for a while, and no more of them than Max. With that it is ready.
+// Memory is an expiring cache of at most Max entries. It is ready to use once Max is set.
 type Memory[K comparable, V any] struct {
 	Max int
 
@@ -20,7 +20,7 @@ type kept[V any] struct {
 	until time.Time
 }
 
-// Find is what is kept for a key.
+// Find returns the cached value for key, unless it has expired.
 func (m *Memory[K, V]) Find(key K) (value V, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -30,8 +30,8 @@ func (m *Memory[K, V]) Find(key K) (value V, ok bool) {
 	return value, false
 }
 
-// Keep keeps a value for d, but not beyond its end; the zero time is none. What is over goes
-// every now and then, and when there is no room; everything if that is not enough.
+// Keep caches a value for d, or until end if that is nonzero and earlier. Expired entries are removed periodically and
+// when the cache is full. If it is still full, it is cleared.
 func (m *Memory[K, V]) Keep(key K, value V, d time.Duration, end time.Time) {
 	now := time.Now()
 	until := now.Add(d)

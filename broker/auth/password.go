@@ -17,7 +17,7 @@ const (
 	PBKDF2 = "rabbit_password_hashing_pbkdf2_sha256"
 )
 
-// The salt stands before the hash. All figures are RabbitMQ's, and none is stored.
+// The salt precedes the hash. These parameters match RabbitMQ's and are not stored with the hash.
 const (
 	saltBytes        = 4
 	pbkdf2SaltBytes  = 16
@@ -34,7 +34,7 @@ func saltLength(algorithm string) int {
 // NewPasswordHash makes a PasswordHash with one of the algorithms, "" for SHA256, and a random salt.
 func NewPasswordHash(algorithm, password string) []byte {
 	salt := make([]byte, saltLength(algorithm))
-	rand.Read(salt) // which never fails
+	rand.Read(salt) // never fails
 	return append(salt, saltedHash(algorithm, salt, password)...)
 }
 
@@ -43,7 +43,7 @@ func HashPassword(password string, salt [saltBytes]byte) []byte {
 	return append(salt[:], saltedHash(SHA256, salt[:], password)...)
 }
 
-// CheckPassword compares in constant time. A user without a hash has no password that fits.
+// CheckPassword compares in constant time. It always fails for a user without a password hash.
 func (u *User) CheckPassword(password string) bool {
 	stored, salt := u.PasswordHash, saltLength(u.HashingAlgorithm)
 	usable := len(stored) > salt
@@ -69,7 +69,7 @@ func saltedHash(algorithm string, salt []byte, password string) []byte {
 	case PBKDF2:
 		h, err := pbkdf2.Key(sha256.New, password, salt, pbkdf2Iterations, sha256.Size)
 		if err != nil {
-			panic(err) // it refuses lengths alone, and these are fixed
+			panic(err) // only invalid lengths fail, and the lengths are constants
 		}
 		return h
 	default:

@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/pattern"
 )
 
-// Access is what one wants to do with a resource.
+// Access is a kind of permission: configure, write or read.
 type Access string
 
 const (
@@ -21,7 +21,7 @@ type Resource struct {
 	Exchange    bool
 }
 
-// PermissionName is the one that permissions know: the default exchange has another there.
+// PermissionName returns the name that permissions are matched against, which is amq.default for the default exchange.
 func (r Resource) PermissionName() string {
 	if r.Exchange && r.Name == "" {
 		return "amq.default"
@@ -37,7 +37,7 @@ func (r Resource) String() string {
 	return fmt.Sprintf("%s '%s' in vhost '%s'", kind, r.PermissionName(), r.VHost)
 }
 
-// maxExpressions bounds the compiled expressions that are kept.
+// maxExpressions limits the cache of compiled expressions.
 const maxExpressions = 4096
 
 func (p *Permission) expression(a Access) string {
@@ -51,8 +51,8 @@ func (p *Permission) expression(a Access) string {
 	}
 }
 
-// grants matches a name with an expression. The empty one matches the empty name
-// alone, and one that cannot be compiled matches nothing, as in RabbitMQ.
+// grants reports whether expression matches name. As in RabbitMQ, an empty expression matches only the empty name, and
+// an invalid one matches nothing.
 func (c *Checker) grants(expression, name string) bool {
 	if expression == "" {
 		return name == ""
@@ -61,7 +61,7 @@ func (c *Checker) grants(expression, name string) bool {
 	return p != nil && p.Match(name)
 }
 
-// compiled keeps patterns by their expressions, so that a changed permission counts at once.
+// compiled returns a cached pattern. The cache is keyed by expression, so a permission change takes effect immediately.
 func (c *Checker) compiled(expression string) *pattern.Pattern {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -79,7 +79,7 @@ func (c *Checker) compiled(expression string) *pattern.Pattern {
 	return p
 }
 
-// CheckExpression refuses what is no regular expression, as a permission's must be.
+// CheckExpression returns an error if expression is not a valid regular expression.
 func CheckExpression(expression string) error {
 	if _, err := pattern.Compile(expression); err != nil {
 		return fmt.Errorf("%q is not a valid regular expression: %w", expression, err)

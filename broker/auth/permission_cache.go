@@ -18,7 +18,7 @@ type cachedPermissions struct {
 }
 
 type checkKey struct {
-	access     Access // "": to enter the vhost
+	access     Access // "" for vhost access
 	resource   Resource
 	topic      bool
 	routingKey string
@@ -33,7 +33,7 @@ type checkResult struct {
 // are cached only if refusals is set, and failed checks are never cached.
 func Remember(r Rights, d time.Duration, refusals bool) Rights {
 	if inner, is := r.(*cachedPermissions); is {
-		r = inner.Rights // two memories would add up
+		r = inner.Rights // the lifetimes of nested caches would add up
 	}
 	return &cachedPermissions{Rights: r, time: d, refusals: refusals, results: Memory[checkKey, checkResult]{Max: maxCachedChecks}}
 }
@@ -66,7 +66,7 @@ func (r *cachedPermissions) check(q checkKey, ask func() (bool, error)) (bool, e
 // Expires returns when the underlying permissions expire.
 func (r *cachedPermissions) Expires() time.Time { return end(r.Rights) }
 
-// end is when rights end by themselves, or the zero time.
+// end returns the expiry time of r, or zero if it has none.
 func end(r Rights) time.Time {
 	if e, ok := r.(Expiring); ok {
 		return e.Expires()
@@ -86,7 +86,7 @@ func (r *cachedPermissions) Renew(ctx context.Context, secret string) (Rights, e
 	return Remember(next, r.time, r.refusals), nil
 }
 
-// ofSecret tells whether rights were given by a secret of the client's, remembered or not.
+// ofSecret reports whether r, which may be wrapped in a cache, comes from a renewable secret.
 func ofSecret(r Rights) bool {
 	if kept, is := r.(*cachedPermissions); is {
 		r = kept.Rights

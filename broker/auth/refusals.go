@@ -6,24 +6,23 @@ import (
 	"time"
 )
 
-// LoginPenalty is how long whoever fails to log in is kept, so that guessing is slow.
+// LoginPenalty is the delay after a failed login, which slows down password guessing.
 const LoginPenalty = 3 * time.Second
 
 const (
-	refusalsTime = 10 * time.Second // within which
-	refusalsMax  = 100              // so many refusals are logged
+	refusalsTime = 10 * time.Second // length of the rate limit window
+	refusalsMax  = 100              // refusals logged per window
 )
 
-// Refusals logs whom or what a listener refuses, as warnings, and no more of them than a log can
-// bear in a storm. The zero value is ready.
+// Refusals logs a listener's refusals as rate-limited warnings. The zero value is ready to use.
 type Refusals struct {
 	mu     sync.Mutex
-	began  time.Time // the time at hand
-	logged int       // in it
-	left   int       // out, and not yet told of
+	began  time.Time // start of the current window
+	logged int       // refusals logged in this window
+	left   int       // refusals suppressed and not yet reported
 }
 
-// Log logs a refusal, or counts it: the next one that is logged says how many were left out.
+// Log logs a refusal unless the rate limit is reached. The next logged refusal includes the number suppressed.
 func (r *Refusals) Log(to *slog.Logger, text string, args ...any) {
 	left, last, ok := r.count(time.Now())
 	if !ok {
@@ -38,8 +37,7 @@ func (r *Refusals) Log(to *slog.Logger, text string, args ...any) {
 	}
 }
 
-// count says whether one more refusal is logged, how many were not before it, and whether it
-// is the last for a while.
+// count returns the number of suppressed refusals, whether this one is the window's last, and whether to log it.
 func (r *Refusals) count(now time.Time) (left int, last, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -7,16 +7,16 @@ import (
 	"github.com/warrenmq/warren/broker/pattern"
 )
 
-// PasswordRule is what a new password must be like: RabbitMQ's credential validators. The
-// zero one accepts all. Hashes cannot be judged, and are not.
+// PasswordRule validates new passwords like RabbitMQ's credential validators. The zero value accepts any password.
+// Passwords given as hashes cannot be validated.
 type PasswordRule struct {
 	By        Validator
 	MinLength int              // bytes
-	Pattern   *pattern.Pattern // found anywhere in it
-	Hashing   string           // the algorithm by which it is stored; "": SHA256
+	Pattern   *pattern.Pattern // may match anywhere in the password
+	Hashing   string           // hashing algorithm for new passwords; default SHA256
 }
 
-// Validator is the part of a rule that counts.
+// Validator selects the check that a PasswordRule applies.
 type Validator uint8
 
 const (
@@ -25,7 +25,7 @@ const (
 	PasswordPattern
 )
 
-// Check refuses a password, with RabbitMQ's words.
+// Check validates a password. Its error texts match RabbitMQ's.
 func (r PasswordRule) Check(password string) error {
 	switch {
 	case r.By == MinPasswordLength && len(password) < r.MinLength:
@@ -36,7 +36,7 @@ func (r PasswordRule) Check(password string) error {
 	return nil
 }
 
-// Validate says what a rule lacks.
+// Validate reports missing settings.
 func (r PasswordRule) Validate() error {
 	if r.By == PasswordPattern && r.Pattern == nil {
 		return errors.New("the password validator needs a regular expression; set credential_validator.regexp")

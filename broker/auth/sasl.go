@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// ParsePlain reads a response of SASL PLAIN: an empty authorization id, user and
-// password, each behind a zero byte.
+// ParsePlain parses a SASL PLAIN response: an empty authorization ID, the user and the password, separated by zero
+// bytes.
 func ParsePlain(response []byte) (Credentials, error) {
 	id, rest, ok := bytes.Cut(response, []byte{0})
 	if !ok || len(id) > 0 {
@@ -43,7 +43,7 @@ func ParseAMQPlain(response []byte) (Credentials, error) {
 		if kind := f.Value[0]; kind != 'S' && kind != 'x' {
 			return Credentials{}, unsupportedField()
 		}
-		*to, *has = string(f.Value[5:]), true // behind type and length
+		*to, *has = string(f.Value[5:]), true // skip the type and length
 	}
 	if !hasUser || !hasPassword {
 		return Credentials{}, malformed("AMQPLAIN auth info is missing LOGIN or PASSWORD field")
@@ -55,5 +55,5 @@ func unsupportedField() error {
 	return malformed("AMQPLAIN auth info uses unsupported type for LOGIN or PASSWORD field")
 }
 
-// malformed does not repeat the response as RabbitMQ does: it holds a password.
+// malformed returns an ErrMalformed. Unlike RabbitMQ, it does not quote the response, which contains a password.
 func malformed(text string) error { return &Error{Kind: ErrMalformed, Text: text} }

@@ -9,7 +9,7 @@ func (p *TopicPermission) expression(a Access) string {
 	return p.Read
 }
 
-// expand puts the client's values, which mean themselves, where their names stand.
+// expand replaces the variables in expression with the client's values, escaped as literals.
 func expand(expression, user, vhost, clientID string) string {
 	if !strings.Contains(expression, "{") {
 		return expression

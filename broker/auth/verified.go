@@ -10,20 +10,20 @@ import (
 	"time"
 )
 
-// verified checks the passwords of stored users, and keeps for a while that one was right. It holds no
-// passwords, and what it keeps is about one stored hash: a changed password counts at once.
+// verified checks the passwords of stored users and briefly caches successes. It stores no passwords. Each cache entry
+// is tied to the stored hash, so a password change takes effect immediately.
 type verified struct {
 	salt  [32]byte
 	right Memory[[sha256.Size]byte, struct{}]
 
-	// One PBKDF2 is reckoned at a time: whoever guesses gets one processor at most. Logins wait by their
-	// user's name first, so that guesses at one password hold up few others.
+	// Only one PBKDF2 hash is computed at a time, so a brute-force attack uses at most one CPU core. Logins first queue
+	// by user name, so an attack on one account delays few others.
 	hashing turn
 	byName  [64]turn
 	names   maphash.Seed
 }
 
-// turn is held by one at a time, in the order of their coming.
+// turn is a FIFO lock.
 type turn chan struct{}
 
 func (t turn) take(ctx context.Context) error {
@@ -43,11 +43,11 @@ func newVerified() *verified {
 		v.byName[i] = make(turn, 1)
 	}
 	v.right.Max = cachedMax
-	rand.Read(v.salt[:]) // which never fails
+	rand.Read(v.salt[:]) // never fails
 	return v
 }
 
-// check is u.CheckPassword. Its error is ErrUnavailable: ctx has ended before the password's turn.
+// check is a cached u.CheckPassword. It returns ErrUnavailable if ctx ends while it waits to compute the hash.
 func (v *verified) check(ctx context.Context, u *User, password string) (bool, error) {
 	key := v.key(u, password)
 	if _, ok := v.right.Find(key); ok {
@@ -60,7 +60,7 @@ func (v *verified) check(ctx context.Context, u *User, password string) (bool, e
 			}
 			defer t.end()
 		}
-		if _, ok := v.right.Find(key); ok { // of a storm all but the first
+		if _, ok := v.right.Find(key); ok { // a concurrent login may have verified it meanwhile
 			return true, nil
 		}
 	}

@@ -15,12 +15,12 @@ var (
 	ErrLost = errors.New("the queue's node went down before it confirmed the message")
 )
 
-// Receipt is what a message is published with.
+// Receipt accompanies a publish and identifies where its confirm goes.
 type Receipt struct {
-	Confirms Hearer // nil: nobody
+	Confirms Hearer // nil if no confirm is needed
 	Tag      uint64
-	// MayFail: the publisher hears of a failure and can try again. The message may then fail where nobody answers for
-	// its queue; others wait until somebody does.
+	// MayFail means that the publisher is notified of failures and can retry, so the publish may fail if the queue has
+	// no reachable leader. Otherwise it waits for a leader.
 	MayFail bool
 	// Admitted says that the publisher has already waited for capacity, so the publish must not block.
 	Admitted bool
@@ -28,23 +28,23 @@ type Receipt struct {
 	MustStore bool
 }
 
-// Hearer hears of publishes by their tags: with nil when they are committed and applied in every group, with an error
-// when they never will be.
+// Hearer receives the outcomes of publishes, by tag. The error is nil once they are committed and applied in every
+// group, and non-nil if they never will be.
 type Hearer interface {
-	// Confirmed may be called from any goroutine and does not block; tags are
-	// borrowed. Each of them is a Receipt's, told once.
+	// Confirmed may be called from any goroutine. It must not block or retain tags. Each Receipt's tag is reported
+	// once.
 	Confirmed(tags []uint64, err error)
 }
 
-// Tell tells who holds the receipt.
+// Tell reports the outcome to the receipt's Hearer, if it has one.
 func (r Receipt) Tell(err error) {
 	if r.Confirms != nil {
 		r.Confirms.Confirmed([]uint64{r.Tag}, err)
 	}
 }
 
-// Split is the receipt for each of several publishes that the message is made of. Who holds r hears
-// once, when all of them are known, and hears of a failure if there was one.
+// Split returns a receipt for a message that is sent as several publishes. r is notified once, when all have completed,
+// with an error if any failed.
 func (r Receipt) Split(publishes int) Receipt {
 	if r.Confirms == nil || publishes == 1 {
 		return r
@@ -62,10 +62,10 @@ type parts struct {
 	failed atomic.Pointer[error]
 }
 
-// Confirmed hears of one of them, or of several that were in the same batch.
+// Confirmed records the outcome of one publish, or of several from the same batch.
 func (p *parts) Confirmed(tags []uint64, err error) {
 	if err != nil {
-		failed := err // only this one leaves the stack
+		failed := err // copy, so that only failures allocate
 		if errors.Is(err, ErrLost) {
 			p.failed.CompareAndSwap(nil, &failed)
 		} else {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// heard is what a publisher is told.
+// heard records the confirms that a publisher receives.
 type heard struct {
 	tags []uint64
 	err  error
@@ -14,8 +14,7 @@ type heard struct {
 
 func (h *heard) Confirmed(tags []uint64, err error) { h.tags, h.err = append(h.tags, tags...), err }
 
-// A message of several publishes is confirmed once, when all of them are, also when one batch had several, and refused
-// when one of them was.
+// A split message is confirmed once, after all its parts, even if some share a batch. It fails if any part fails.
 func TestPartsAreToldOneByOneOrTogether(t *testing.T) {
 	refused := errors.New("refused")
 	for name, c := range map[string]struct {

@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// Wait shows since when a publisher waits for room, because a queue's leader takes less than is published. It comes to
-// where publishes wait in their context, so that those that do not wait cost nothing.
+// Wait tracks how long a publisher has been blocked by backpressure from a queue's leader. It is passed in the context,
+// so publishes that do not block pay nothing for it.
 type Wait struct {
-	First func()                    // what is to be done before it waits, on the publisher's goroutine; may be nil
-	since atomic.Pointer[time.Time] // nil: it does not wait
+	First func()                    // called on the publisher's goroutine before it blocks; may be nil
+	since atomic.Pointer[time.Time] // nil while not blocked
 
 	// Of the waits that have ended since the last Take.
 	waits, nanoseconds atomic.Int64
@@ -29,18 +29,18 @@ func (w *Wait) Take() Totals {
 
 type waitKey struct{}
 
-// Context is what the publisher has to publish with, one message at a time.
+// Context returns a context that carries w. Use it for one publish at a time.
 func (w *Wait) Context(ctx context.Context) context.Context {
 	return context.WithValue(ctx, waitKey{}, w)
 }
 
-// WaitOf is that of the publisher whose context it is; nil: nobody wants to know.
+// WaitOf returns the Wait in ctx, or nil.
 func WaitOf(ctx context.Context) *Wait {
 	w, _ := ctx.Value(waitKey{}).(*Wait)
 	return w
 }
 
-// Begin notes that the publisher waits since then; *since must not change any more.
+// Begin records that the publisher is blocked. *since must not be modified afterward.
 func (w *Wait) Begin(since *time.Time) {
 	if w == nil {
 		return
@@ -54,7 +54,7 @@ func (w *Wait) Begin(since *time.Time) {
 // Mark is like Begin without calling First, so any goroutine may call it.
 func (w *Wait) Mark(since *time.Time) { w.since.Store(since) }
 
-// End notes that it goes on.
+// End records that the publisher is no longer blocked.
 func (w *Wait) End() {
 	if w == nil {
 		return
@@ -65,7 +65,7 @@ func (w *Wait) End() {
 	}
 }
 
-// Long tells whether it has waited for that long. Any goroutine may ask.
+// Long reports whether the publisher has been blocked for at least the given time. It is safe for concurrent use.
 func (w *Wait) Long(least time.Duration) bool {
 	since := w.since.Load()
 	return since != nil && time.Since(*since) >= least

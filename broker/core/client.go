@@ -73,7 +73,7 @@ type Client struct {
 
 	// Used by any goroutine.
 	traffic            stats.Connection
-	history            stats.History   // of stats.ConnectionSchema
+	history            stats.History   // uses stats.ConnectionSchema
 	vhostStats         *stats.VHost    // nil before Start
 	protocolStats      *stats.Protocol // nil before Start
 	started            atomic.Bool

@@ -38,7 +38,7 @@ type Config struct {
 	Events    Events         // nil: there are no events
 	Firehose  Firehose       // nil: nothing is traced
 	Stats     *stats.Node    // nil: counters that nobody reads
-	Logger    *slog.Logger   // slog.Default()
+	Logger    *slog.Logger   // default slog.Default()
 	// ChannelsElsewhere counts a user's channels on other nodes, within its own timeout. It is called only for users
 	// with a channel limit.
 	ChannelsElsewhere func(ctx context.Context, user string) int
@@ -54,7 +54,7 @@ type Config struct {
 	Interceptors message.Interceptors
 
 	LoginPenalty   time.Duration // how long a client is kept after a refused login: 3 s
-	WriteTimeout   time.Duration // of a write to a client that does not read: 30 s
+	WriteTimeout   time.Duration // for a write to a client that is not reading; default 30 s
 	CallTimeout    time.Duration // of a call to Definitions or Queues: 5 s
 	PublishTimeout time.Duration // until a publish that waits for the Lease fails: 30 s; negative: never
 	// ConsumerTimeout is how long a delivery may stay unacknowledged, unless the consumer or its queue sets

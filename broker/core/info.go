@@ -25,7 +25,7 @@ type Info struct {
 	User, VHost      string
 	Peer, Local      net.Addr
 	ClientProperties map[string]any // as the client sent them; must not be changed
-	Mechanism        string         // of SASL
+	Mechanism        string         // SASL mechanism
 	TLS              *tls.ConnectionState
 	ConnectedAt      time.Time
 	ChannelMax       uint16
@@ -37,7 +37,7 @@ type Info struct {
 	State         string // "running", "blocked" by an alarm, "flow" while publishes wait for another cause, or "closing"
 	Blocked       string // the reason for "blocked" or "flow"
 	Channels      int
-	Traffic       []uint64 // by stats.ConnectionSchema
+	Traffic       []uint64 // indexed by stats.ConnectionSchema
 	Reads, Writes uint64
 	Pending       int // bytes of responses that the client has not read
 	History       *stats.History
@@ -82,7 +82,7 @@ type ChannelInfo struct {
 	History  *stats.History
 }
 
-// Name is unique on its node.
+// Name returns the channel's name, which is unique on its node.
 func (i *ChannelInfo) Name() string { return fmt.Sprintf("%s (%d)", i.Connection.Name, i.Number) }
 
 // ConsumerInfo describes a consumer to operators.

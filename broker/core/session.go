@@ -48,7 +48,7 @@ type Session struct {
 	publishes publishes
 	targets   targets
 	messages  stats.Messages
-	history   stats.History // of stats.MessageSchema
+	history   stats.History // uses stats.MessageSchema
 	stopped   atomic.Bool
 	lastTag   atomic.Uint64 // of its Consumers' deliveries
 

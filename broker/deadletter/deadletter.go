@@ -30,8 +30,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// maxDeaths bounds the entries of x-death, one for each queue and reason: the oldest
-// are left out beyond it, and a message whose headers no client could take is not made.
+// maxDeaths limits the entries in x-death, one per queue and reason. The oldest are dropped, so that the headers do not
+// grow too large for clients.
 const maxDeaths = 100
 
 // maxDeathBytes bounds the size of x-death in the same way. Each entry repeats the CC keys, so with a
@@ -40,18 +40,18 @@ const maxDeathBytes = 16 << 20
 
 // Letter is a dead-lettered message, rewritten for publishing to the dead-letter exchange.
 type Letter struct {
-	Message queue.Message // as it is published; its exchange is the dead-letter exchange
+	Message queue.Message // the message to publish to the dead-letter exchange
 	Keys    []string      // further routing keys: CC and BCC
 	Deaths  []Death       // newest first
 }
 
-// Death is what x-death says of one queue and reason.
+// Death is the x-death entry for one queue and reason.
 type Death struct {
 	Queue, Reason string
-	entry         []byte // a table as a value
+	entry         []byte // the encoded table, with its type tag
 }
 
-// Write writes the death of m in the queue of s into it. m is not changed.
+// Write returns a copy of m whose headers record its dead-lettering from the queue with settings s.
 func Write(s *queue.Settings, reason queue.Reason, died time.Time, m *queue.Message) (*Letter, error) {
 	p, err := wire.SplitProperties(m.Properties)
 	if err != nil {
@@ -81,7 +81,7 @@ func Write(s *queue.Settings, reason queue.Reason, died time.Time, m *queue.Mess
 // record returns the list of deaths with the new one first. previous is the index that its entry had before, or -1.
 func record(headers []wire.Entry, s *queue.Settings, reason queue.Reason, died time.Time, m *queue.Message, cc []string) (deaths []Death, previous int) {
 	var earlier []Death
-	if m.Died { // else x-death is the publisher's, which says nothing (G14)
+	if m.Died { // otherwise x-death came from the publisher and is ignored (compatibility row G14)
 		earlier = deathsIn(headers)
 	}
 	this := Death{Queue: s.Name, Reason: reason.String()}
@@ -106,7 +106,7 @@ func record(headers []wire.Entry, s *queue.Settings, reason queue.Reason, died t
 	return deaths, previous
 }
 
-// entry is the first entry of a queue and reason: a table as a value (J5).
+// entry encodes a new x-death entry as a table value (compatibility row J5).
 func entry(d *Death, died time.Time, m *queue.Message, cc []string) []byte {
 	var fields []wire.Entry
 	text := func(key, value string) {
@@ -126,11 +126,11 @@ func entry(d *Death, died time.Time, m *queue.Message, cc []string) []byte {
 		keys = append(keys, wire.AppendLongstr(nil, key))
 	}
 	fields = append(fields, wire.Entry{Key: "routing-keys", Value: wire.JoinArray(nil, keys)})
-	table, _ := wire.JoinTable([]byte{'F'}, fields) // seven short keys
+	table, _ := wire.JoinTable([]byte{'F'}, fields) // cannot fail with seven short keys
 	return table
 }
 
-// counted is an entry with its count one higher.
+// counted returns a copy of an x-death entry with its count incremented.
 func counted(entry []byte) []byte {
 	entry = slices.Clone(entry)
 	fields, err := wire.SplitTable(entry[1:])
@@ -139,7 +139,7 @@ func counted(entry []byte) []byte {
 	}
 	for _, f := range fields {
 		if f.Key == "count" && len(f.Value) == 9 && f.Value[0] == 'l' {
-			binary.BigEndian.PutUint64(f.Value[1:], binary.BigEndian.Uint64(f.Value[1:])+1) // borrowed from entry
+			binary.BigEndian.PutUint64(f.Value[1:], binary.BigEndian.Uint64(f.Value[1:])+1) // f.Value points into entry
 		}
 	}
 	return entry
@@ -172,8 +172,8 @@ func deathsIn(headers []wire.Entry) []Death {
 
 const xDeath = "x-death"
 
-// headers are those of the message with what is to say of its deaths: sorted by
-// name, of doubles the first, as RabbitMQ 4 hands them out.
+// headers adds the dead-lettering headers to old. As in RabbitMQ 4, the result is sorted by name and keeps only the
+// first of any duplicates.
 func headers(old []wire.Entry, deaths []Death, m *queue.Message, s *queue.Settings, reason queue.Reason) []wire.Entry {
 	entries := make([][]byte, len(deaths))
 	for i, d := range deaths {
@@ -194,7 +194,7 @@ func headers(old []wire.Entry, deaths []Death, m *queue.Message, s *queue.Settin
 	return slices.CompactFunc(all, func(a, b wire.Entry) bool { return a.Key == b.Key })
 }
 
-// arrayIn are the values of a header that is an array, none where it is not.
+// arrayIn returns the values of an array header, or nil if the header is missing or not an array.
 func arrayIn(headers []wire.Entry, name string) [][]byte {
 	i := slices.IndexFunc(headers, func(e wire.Entry) bool { return e.Key == name })
 	if i < 0 {
@@ -207,7 +207,7 @@ func arrayIn(headers []wire.Entry, name string) [][]byte {
 	return values
 }
 
-// keysOf are the long strings of a header that is an array: CC or BCC.
+// keysOf returns the strings in an array header, such as CC or BCC.
 func keysOf(headers []wire.Entry, name string) []string {
 	var keys []string
 	for _, v := range arrayIn(headers, name) {

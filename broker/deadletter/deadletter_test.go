@@ -43,7 +43,7 @@ func write(t testing.TB, s queue.Settings, reason queue.Reason, at time.Time, m 
 	return l
 }
 
-// TestTheFirstDeathToTheOctet is J5: order of fields, types, and headers in the order of their names.
+// Checks field order, field types and the sorting of headers (compatibility row J5).
 func TestTheFirstDeathToTheOctet(t *testing.T) {
 	m := queue.Message{
 		Exchange: "ex", RoutingKey: "k", TTL: 60 * time.Second,
@@ -160,7 +160,7 @@ func TestCycles(t *testing.T) {
 	}
 	for _, c := range []struct {
 		deaths []string // newest first
-		want   bool     // of target q
+		want   bool     // for the target queue q
 	}{
 		{[]string{"q expired"}, true},
 		{[]string{"q maxlen"}, true},
@@ -212,8 +212,8 @@ func TestWaited(t *testing.T) {
 	}
 }
 
-// FuzzWrite: whatever properties a message has, its death can be written into them,
-// again and again. Only the expiration and the headers that dead-lettering owns may change.
+// FuzzWrite checks that a message with any properties can be dead-lettered repeatedly. Only the expiration and the
+// headers that dead-lettering owns may change.
 func FuzzWrite(f *testing.F) {
 	f.Add([]byte{0, 0}, true, "k", true)
 	f.Add(properties0(f, wire.Properties{Headers: wire.Table{"CC": []any{"a"}, "x-death": []any{wire.Table{"queue": "q", "reason": "expired", "count": int64(3)}}}, Expiration: "5", MessageID: "m", ClusterID: "c"}), true, "k", false)

@@ -9,10 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// waited has the header x-delay say that the message has waited: its number with
-// the sign changed, whatever its type was, and the headers sorted by name, as
-// RabbitMQ's plugin leaves them. One beyond 32 bits, which the plugin would write
-// as another number, gets 64.
+// waited marks a delay as elapsed the way RabbitMQ's plugin does: it replaces x-delay with the negated value as an
+// int32, and sorts the headers by name. A value that the plugin would overflow is written as an int64.
 func waited(headers []wire.Entry, ms int64) []wire.Entry {
 	value := binary.BigEndian.AppendUint32([]byte{'I'}, uint32(int32(-ms)))
 	if int64(int32(-ms)) != -ms {

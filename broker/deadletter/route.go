@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// route makes the message as it goes on, and finds the queues that it goes to now,
-// and those in which it waits for delay first.
+// route builds the outgoing message and returns its destinations: the queues that get it now, and the hidden queues in
+// which it first waits for delay.
 func (r *Router) route(j *job) (m *queue.Message, now, later []queue.ID, delay time.Duration, err error) {
 	if j.dead.To != nil && (*j.dead.To != leader.Destination{} || j.settings.Delays == "") {
 		return r.routeMoved(j)
@@ -61,7 +61,7 @@ func (r *Router) readable(m *queue.Message) error {
 	return level.Require(fmt.Sprintf("a message with more than %d headers", wire.TableEntriesMax), level.Second, r.cfg.Level())
 }
 
-// fate says what becomes of the dead letters of a queue that have no route.
+// fate describes, for the log, how a queue treats unroutable dead letters.
 func fate(s *queue.Settings) string {
 	if s.DeadLettersWait {
 		return "wait until it is declared"
@@ -81,8 +81,8 @@ func (r *Router) withoutCycles(l *Letter, to []queue.ID) (kept []queue.ID, cycle
 	return kept, cycles
 }
 
-// routeDelayed takes a message on from the hidden queue of an x-delayed-message
-// exchange: it has not died, and its header says that it has waited (D18).
+// routeDelayed routes a message whose delay at an x-delayed-message exchange has elapsed. It updates x-delay and adds
+// no x-death (compatibility row D18).
 func (r *Router) routeDelayed(j *job) (m *queue.Message, now, later []queue.ID, delay time.Duration, err error) {
 	p, err := wire.SplitProperties(j.dead.Message.Properties)
 	if err != nil {
@@ -117,11 +117,11 @@ func (r *Router) duplicateCheck(m *queue.Message, routed *routing.Result) *queue
 	return cmp.Or(routed.DuplicateCheck, firstArrival)
 }
 
-// errNeverDied: there is no way back for a message that no queue has dead-lettered.
+// errNeverDied means that a message cannot be moved back to its source queue, because it has none.
 var errNeverDied = errors.New("the message was never dead-lettered")
 
-// routeMoved finds where an operator moves a message. One that is put into a queue keeps the
-// exchange and the routing key that it was published with.
+// routeMoved routes a message that an operator moves. If it is moved directly to a queue, it keeps its original
+// exchange and routing key.
 func (r *Router) routeMoved(j *job) (m *queue.Message, now, later []queue.ID, delay time.Duration, err error) {
 	p, err := wire.SplitProperties(j.dead.Message.Properties)
 	if err != nil {
@@ -166,7 +166,7 @@ func (r *Router) markMoved(m *queue.Message) {
 // maxLogged limits how many distinct warnings once remembers.
 const maxLogged = 1024
 
-// once logs what would come with every message.
+// once suppresses repeats of a log line that would otherwise appear for every message.
 func (r *Router) once(text string, args ...any) {
 	var key strings.Builder
 	key.WriteString(text)

@@ -7,8 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Queues finds where an exchange leads a message that the broker has kept for it, or made. Such
-// a message has waited long enough, whatever its header x-delay says.
+// Queues routes a message that the broker stored or generated for an exchange. Its x-delay header is ignored.
 func Queues(t *routing.Table, vhost, exchange string, m *queue.Message) []queue.ID {
 	p, err := wire.SplitProperties(m.Properties)
 	if err != nil {

@@ -19,13 +19,13 @@ import (
 // proceed without it.
 const targetTimeout = 2 * time.Second
 
-// errStopped: the node stops; a new leader sends again.
+// errStopped means that the node is shutting down. The next leader resends the message.
 var errStopped = errors.New("dead-lettering has stopped")
 
-// errNowhere: no queue is where a message is to go that must not be dropped.
+// errNowhere means that a message is unroutable but must not be dropped.
 var errNowhere = errors.New("the message is not routed to any queue")
 
-// errAvoided: the target is known to be full or silent, and was not asked.
+// errAvoided means that a target was skipped because it is known to be full or unresponsive.
 var errAvoided = errors.New("the dead-letter target is full or not responding")
 
 // Routes is the routing table.
@@ -34,26 +34,25 @@ type Routes interface {
 	RouteDelayed(vhost, exchange, key string, also []string, m routing.Message) routing.Result
 }
 
-// Publisher is a node's way to all queues.
+// Publisher publishes to any queue in the cluster.
 type Publisher interface {
-	// Publish copies m into each queue of to, and keeps the order of one caller's
-	// calls. done hears once: nil when m is safe in all of them, an error when it
-	// never will be. After an error of Publish itself it hears nothing. Publish
-	// blocks while too much is unconfirmed, until ctx ends.
+	// Publish copies m to each queue in to, preserving the order of one caller's calls. done is called once: with nil
+	// when all queues have stored m, or with an error if they never will. It is not called if Publish returns an error.
+	// Publish blocks while too many messages are unconfirmed, until ctx ends.
 	Publish(ctx context.Context, to []queue.ID, m *queue.Message, done func(error)) error
 }
 
-// Config is what a Router needs.
+// Config holds a Router's dependencies.
 type Config struct {
 	Routes    Routes
 	Publisher Publisher
-	// Ready is closed when this node knows the definitions that there were when it
-	// started; nil: it does. Before, nothing is routed.
+	// Ready is closed once this node has caught up with the definitions that existed at startup. Routing waits for it,
+	// unless it is nil.
 	Ready <-chan struct{}
 	// Current returns nil once this node has every definition that was acknowledged before the
 	// call. It precedes the routing of each message, so it must be cheap. Nil: it always has.
 	Current func(ctx context.Context) error
-	// Name tells the name of a queue; false when it is gone.
+	// Name returns the name of a queue, or false if it no longer exists.
 	Name func(queue.ID) (string, bool)
 	// Level returns the cluster's level (broker/level). Nil: the highest.
 	Level  func() uint64
@@ -72,18 +71,18 @@ type Router struct {
 	running sync.WaitGroup
 }
 
-// source is a queue that dead-letters, on its way to one target if that is not 0.
+// source identifies a lane: the source queue, and the target queue or 0 for the routing stage.
 type source struct {
 	vhost, name string
 	to          queue.ID
 }
 
-// lane does one thing after another, which keeps the order of one queue's dead letters: first their routing, then,
-// for each target by itself, their publishing. That may block, and a target that nobody leads must not hold up
-// what goes elsewhere. Its goroutine lives while there is something to do.
+// lane runs tasks sequentially, to keep a queue's dead letters in order. Each source queue has one lane for routing and
+// one per target for publishing, so a blocked or leaderless target does not delay the others. A lane's goroutine exits
+// when it is idle.
 type lane struct{ waiting []func() }
 
-// job is one dead letter under way.
+// job is one dead letter in flight.
 type job struct {
 	ctx      context.Context
 	settings queue.Settings
@@ -100,7 +99,7 @@ func (j *job) drop(outcome queue.Counter) {
 	j.done(nil)
 }
 
-// New makes a Router; Run ends what it starts.
+// New returns a Router. Call Run to manage its shutdown.
 func New(cfg Config) *Router {
 	r := &Router{
 		cfg: cfg, logger: cfg.Logger,
@@ -112,7 +111,7 @@ func New(cfg Config) *Router {
 	return r
 }
 
-// Run waits until ctx ends, and then for what is under way.
+// Run blocks until ctx ends, then waits for the jobs in flight.
 func (r *Router) Run(ctx context.Context) error {
 	<-ctx.Done()
 	r.mu.Lock()
@@ -122,7 +121,7 @@ func (r *Router) Run(ctx context.Context) error {
 	return nil
 }
 
-// DeadLetter takes one dead letter to where s says. It does not block.
+// DeadLetter routes and publishes one dead letter according to s. It does not block.
 func (r *Router) DeadLetter(ctx context.Context, s queue.Settings, d leader.Dead, done func(error)) {
 	j := &job{ctx: ctx, settings: s, dead: d, done: done}
 	if !r.enqueue(source{s.VHost, s.Name, 0}, func() { r.send(j) }) {
@@ -130,7 +129,7 @@ func (r *Router) DeadLetter(ctx context.Context, s queue.Settings, d leader.Dead
 	}
 }
 
-// enqueue puts something to do into a lane; false: the node stops.
+// enqueue adds a task to a lane. It returns false if the Router has stopped.
 func (r *Router) enqueue(on source, do func()) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -147,7 +146,7 @@ func (r *Router) enqueue(on source, do func()) bool {
 	return true
 }
 
-// drain does what waits in a lane, and ends with it.
+// drain runs a lane's tasks until it is empty, then removes the lane.
 func (r *Router) drain(on source, l *lane) {
 	for {
 		r.mu.Lock()
@@ -165,13 +164,13 @@ func (r *Router) drain(on source, l *lane) {
 	}
 }
 
-// wanted tells whether dead letters of a queue with these settings go anywhere: the
-// policy that named their exchange may have gone since they died.
+// wanted reports whether the queue still has a destination for dead letters. The policy that set its dead-letter
+// exchange may have been removed.
 func wanted(s *queue.Settings) bool { return s.DeadLetters || s.Delays != "" }
 
 // send publishes a dead letter to the targets that do not have it yet.
 func (r *Router) send(j *job) {
-	if j.dead.To == nil && !wanted(&j.settings) { // else the default exchange would take it
+	if j.dead.To == nil && !wanted(&j.settings) { // otherwise it would go to the default exchange
 		j.drop(queue.DeadLetterNoTarget)
 		return
 	}
@@ -187,7 +186,7 @@ func (r *Router) send(j *job) {
 			return
 		}
 	}
-	if j.dead.To != nil && (err != nil || len(now)+len(later) == 0) { // an operator's mistake must not cost the message
+	if j.dead.To != nil && (err != nil || len(now)+len(later) == 0) { // an operator's mistake must not lose the message
 		j.done(fmt.Errorf("%w: %w", leader.ErrNotMoved, cmp.Or(err, errNowhere)))
 		return
 	}
@@ -197,7 +196,7 @@ func (r *Router) send(j *job) {
 		return
 	}
 	if len(now)+len(later) == 0 && j.settings.DeadLettersWait && len(j.dead.Safe) == 0 {
-		j.done(errNowhere) // its queue asks again: there may be a binding by then
+		j.done(errNowhere) // the source queue retries, and a binding may exist by then
 		return
 	}
 	now, later = j.missing(now), j.missing(later)
@@ -210,7 +209,7 @@ func (r *Router) send(j *job) {
 		j.drop(reason)
 		return
 	}
-	// Each target by itself: of several in one publish nobody says which refused.
+	// Publish to each target separately, because a combined publish does not report which queue rejected it.
 	wait := &outcome{job: j, left: slices.Concat(now, later)}
 	for _, id := range now {
 		r.publish(wait, id, m)
@@ -239,7 +238,7 @@ func (r *Router) ready(ctx context.Context) error {
 	return r.cfg.Current(ctx)
 }
 
-// missing are those of the targets that do not have it yet.
+// missing returns the targets that have not stored the message yet.
 func (j *job) missing(to []queue.ID) []queue.ID {
 	return slices.DeleteFunc(slices.Clone(to), func(id queue.ID) bool { return slices.Contains(j.dead.Safe, id) })
 }
@@ -261,17 +260,17 @@ func (r *Router) publish(wait *outcome, id queue.ID, m *queue.Message) {
 	}
 }
 
-// outcome gathers what became of a dead letter in its targets.
+// outcome collects the results of publishing one dead letter to its targets.
 type outcome struct {
 	job *job
 
 	mu     sync.Mutex
-	left   []queue.ID // that have not answered
-	silent bool       // its queue knows that
+	left   []queue.ID // targets that have not responded
+	silent bool       // the source queue was notified of unresponsive targets
 	timer  *time.Timer
 	safe   []queue.ID
-	full   queue.ID // one that did not take it
-	err    error    // why
+	full   queue.ID // a target that rejected the message
+	err    error    // that target's error
 }
 
 // startTimeout reports the targets that have not responded to the source queue after targetTimeout.
@@ -288,7 +287,7 @@ func (o *outcome) onTimeout() {
 	defer o.mu.Unlock()
 	if len(o.left) > 0 {
 		o.silent = true
-		o.job.dead.Message = queue.Message{} // whose memory may be needed for long
+		o.job.dead.Message = queue.Message{} // free the message, because the wait may be long
 		o.job.done(&leader.Silent{Targets: slices.Clone(o.left)})
 	}
 }
@@ -317,7 +316,7 @@ func (o *outcome) record(id queue.ID, err error) {
 		o.job.done(nil)
 	case o.job.ctx.Err() != nil:
 		o.job.done(o.err)
-	default: // its queue asks again, and others of it need not wait
+	default: // the source queue retries, so its other dead letters need not wait
 		o.job.done(&leader.Full{Target: o.full, Safe: append(slices.Clip(d.Safe), o.safe...), Err: o.err})
 	}
 }

@@ -18,12 +18,12 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// fakeRoutes routes what is published to the exchange dlx to queues, and takes what has waited to after.
+// fakeRoutes routes the exchange dlx to queues, and messages whose delay has elapsed to after.
 type fakeRoutes struct {
 	queues, after []queue.ID
-	byDefault     []queue.ID // of the default exchange
+	byDefault     []queue.ID // destinations of the default exchange
 	later         []queue.ID
-	keys          []string // asked for
+	keys          []string // the routing keys requested
 }
 
 func (f *fakeRoutes) Route(_, exchange, key string, also []string, _ routing.Message) (r routing.Result) {
@@ -42,15 +42,15 @@ func (f *fakeRoutes) RouteDelayed(_, exchange, key string, also []string, _ rout
 	return routing.Result{Exchange: &topology.Exchange{Name: exchange}, Queues: f.after}
 }
 
-// fakePublisher keeps what it is given; queue 9 is full until it is made empty, 8 and 7 answer when they
-// are awake, and 7 does not even take anything before.
+// fakePublisher records publishes. Queue 9 is full until the test empties it. Queues 7 and 8 do not confirm until awake
+// is closed, and publishing to 7 also blocks until then.
 type fakePublisher struct {
-	awake chan struct{} // closed then; nil: they are
+	awake chan struct{} // nil means already awake
 
 	mu   sync.Mutex
 	full bool
 	got  []published
-	at   []time.Time // of tries at queue 9
+	at   []time.Time // times of the attempts on queue 9
 }
 
 type published struct {
@@ -94,7 +94,7 @@ func (f *fakePublisher) queues() (ids []queue.ID) {
 	return ids
 }
 
-// routed runs one dead letter through a Router in virtual time and tells what done heard.
+// routed runs one dead letter through a Router in virtual time and returns the outcome.
 func routed(t *testing.T, routes *fakeRoutes, p *fakePublisher, s queue.Settings, d leader.Dead, wait time.Duration, meanwhile func(*Config)) (heard []error) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -121,10 +121,10 @@ func routed(t *testing.T, routes *fakeRoutes, p *fakePublisher, s queue.Settings
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
-		time.Sleep(time.Hour) // what was to be tried again hears of the end
+		time.Sleep(time.Hour) // let pending retries notice the shutdown
 		synctest.Wait()
 		heard = got
-		slices.SortFunc(p.got, func(a, b published) int { return int(a.to) - int(b.to) }) // each target is asked by itself
+		slices.SortFunc(p.got, func(a, b published) int { return int(a.to) - int(b.to) }) // targets are published to concurrently
 	})
 	return heard
 }
@@ -164,7 +164,7 @@ func TestADeadLetterThatNobodyWantsIsDropped(t *testing.T) {
 	}
 }
 
-// With at-least-once a letter goes back to its queue, which sends it again, until a queue has had it.
+// With at-least-once, an unroutable dead letter stays in its source queue, which retries until some queue stores it.
 func TestADeadLetterMayWaitForARoute(t *testing.T) {
 	waits := letters
 	waits.DeadLettersWait = true
@@ -254,8 +254,8 @@ func TestARejectedLetterMayComeBack(t *testing.T) {
 	}
 }
 
-// A letter that a target does not take goes back to its queue, which tries one of them alone,
-// and those targets that have it get it no more.
+// A dead letter that a target rejects goes back to its source queue for a retry. Targets that already stored it do not
+// get it again.
 func TestALetterForAFullTargetGoesBack(t *testing.T) {
 	for name, c := range map[string]struct {
 		avoid, safe []queue.ID
@@ -289,7 +289,7 @@ func TestALetterForAFullTargetGoesBack(t *testing.T) {
 
 func TestTheDelayOfAModifiedOutcomeAppliesOnce(t *testing.T) {
 	p := &fakePublisher{}
-	const smallInt = 0x54 // of AMQP 1.0
+	const smallInt = 0x54 // an AMQP 1.0 type code
 	added := queue.Annotations{}.Append([]byte("x-delay"), []byte{smallInt, 50}).Append([]byte("x-other"), []byte{smallInt, 1})
 	d := leader.Dead{Reason: queue.Expired, Died: died, Message: queue.Message{Properties: []byte{0, 0}, Extensions: queue.Extensions{}.WithAnnotations(added)}}
 	routed(t, &fakeRoutes{after: []queue.ID{1}}, p, queue.Settings{VHost: "/", Delays: "delayed"}, d, 0, nil)
@@ -319,7 +319,7 @@ func TestADelayedMessageGoesOnWithItsDelayNegated(t *testing.T) {
 	}
 }
 
-// What an operator moves says nothing of a death, and is never dropped.
+// A message that an operator moves gets no new x-death entry and is never dropped.
 func TestAMovedMessageGoesWhereItIsTold(t *testing.T) {
 	dead := expired
 	dead.Message.Exchange = "x"
@@ -385,8 +385,8 @@ func TestLettersOfAQueueKeepTheirOrder(t *testing.T) {
 	})
 }
 
-// Targets that do not answer are told after a while, and again when one of them has answered. They hold up
-// neither the letter's other targets nor the letters that follow.
+// Unresponsive targets are reported after a while, and again when one of them responds. They delay neither other
+// targets nor later dead letters.
 func TestSilentTargetsHoldUpNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &fakePublisher{awake: make(chan struct{})}

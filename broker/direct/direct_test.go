@@ -71,7 +71,7 @@ func TestWhatIsPublishedIsConfirmedAndCanBeTaken(t *testing.T) {
 			t.Fatalf("of an empty queue: %v, %v", ok, err)
 		}
 		c.Close()
-		again := r.open(t, r.guest) // what was held is back when Close returns
+		again := r.open(t, r.guest) // unacknowledged messages are requeued before Close returns
 		defer again.Close()
 		if m, ok, err := again.Get("q", true); err != nil || !ok || !m.Redelivered || m.Remaining != 2 {
 			t.Fatalf("after Close: %+v, %v, %v", m, ok, err)

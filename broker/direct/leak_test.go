@@ -5,12 +5,12 @@ import (
 	"testing"
 )
 
-// Every request over HTTP that publishes or takes messages is a client of its own.
+// Each HTTP request that publishes or gets messages opens its own client, so clients must not leak.
 func TestNothingIsLeftOfClients(t *testing.T) {
 	r := newRig(t)
 	heap := func() int64 {
 		runtime.GC()
-		runtime.GC() // what the first has found may have to be finalized
+		runtime.GC() // a second cycle frees objects with finalizers
 		var m runtime.MemStats
 		runtime.ReadMemStats(&m)
 		return int64(m.HeapAlloc)
@@ -27,7 +27,7 @@ func TestNothingIsLeftOfClients(t *testing.T) {
 	come(100)
 	before := heap()
 	come(8000)
-	if each := (heap() - before) / 8000; each > 4000 { // stopped timers go by and by
+	if each := (heap() - before) / 8000; each > 4000 { // stopped timers are freed lazily
 		t.Errorf("%d bytes are left of each client", each)
 	}
 }

@@ -2,5 +2,5 @@
 
 package level
 
-// Known is the highest level that this build knows.
+// Known is the highest level that this version supports.
 const Known = Fourth

@@ -11,7 +11,7 @@ import (
 	"fmt"
 )
 
-// First is the level of everything that says nothing else.
+// First is the initial level, and the default for data that specifies none.
 const First = 1
 
 // Second corrects which arguments a redeclaration compares and how patterns match. It adds the
@@ -23,7 +23,7 @@ const Second = 2
 // paused queues.
 const Third = 3
 
-// Fourth adds each queue's ledger and the revision of its settings. ARCHITECTURE.md lists all of its changes.
+// Fourth adds each queue's ledger and the revision of its settings. docs/internals/membership.md lists all of its changes.
 const Fourth = 4
 
 // Trial is the level after the newest real one. Only a build with the tag nextlevel supports it.
@@ -37,11 +37,11 @@ func Require(feature string, needed, cluster uint64) error {
 	return fmt.Errorf("%s needs cluster level %d, but the cluster is at level %d: finish upgrading all nodes, then try again", feature, needed, cluster)
 }
 
-// ErrUnknown says that something was written at a level that this build does not know:
-// it must not be guessed at, and a newer build reads it.
+// ErrUnknown means that data was written at a level that this version does not support. Only a newer version may read
+// it.
 var ErrUnknown = errors.New("upgrade this node to a newer version")
 
-// Check refuses what is beyond the level that is known. what says where it was found.
+// Check returns ErrUnknown if written is above known. what names the data in the error message.
 func Check(what string, written, known uint64) error {
 	if written <= known {
 		return nil

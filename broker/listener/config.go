@@ -26,7 +26,7 @@ type Config struct {
 	MaxHandshakesPerAddress int
 
 	Stats  *stats.Node  // nil: nothing is reported
-	Logger *slog.Logger // slog.Default()
+	Logger *slog.Logger // default slog.Default()
 }
 
 func (c Config) withDefaults() Config {

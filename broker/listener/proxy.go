@@ -78,7 +78,7 @@ type proxyHeader struct {
 }
 
 const (
-	proxySignature = "\r\n\r\n\x00\r\nQUIT\n" // of version 2
+	proxySignature = "\r\n\r\n\x00\r\nQUIT\n" // starts a version 2 header
 	proxyLineMax   = 107                      // bytes of a version 1 header
 	proxyBytesMax  = 4 << 10                  // bytes of a version 2 header after the first 16
 )

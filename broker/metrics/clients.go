@@ -12,17 +12,17 @@ type Connection struct {
 	Channels      int
 }
 
-// Channel is one of its channels.
+// Channel is a channel of a client connection.
 type Channel struct {
 	Name, VHost                  string
 	Consumers, Unacked           int
 	Unconfirmed                  uint64
-	Uncommitted, UncommittedAcks int64 // of the open transaction
-	Prefetch, SharedPrefetch     int   // of each consumer, of all together
+	Uncommitted, UncommittedAcks int64 // in the open transaction
+	Prefetch, SharedPrefetch     int   // per consumer, and for the whole channel
 	Events                       stats.Tally
 }
 
-// perConnection has RabbitMQ's label for connections, which is channel as well.
+// perConnection adds the per-connection metrics. As in RabbitMQ, the connection's label is named "channel".
 func (s *scrape) perConnection() {
 	add := func(name, help string, value func(*Connection) float64) {
 		addColumn(s, s.connections, func(line []byte, c *Connection) []byte { return appendLabel(line, "channel", c.Name) }, name, help, value)
@@ -45,8 +45,8 @@ func (s *scrape) channelLengths() {
 	add("rabbitmq_channel_prefetch", "Prefetch limit shared by all consumers on the channel.", func(c *Channel) float64 { return float64(c.SharedPrefetch) })
 }
 
-// channelEvents is what became of the messages of each channel. RabbitMQ tells them apart by exchange or queue,
-// too: to count that would cost something with every message.
+// channelEvents adds the message counters of each channel. Unlike RabbitMQ, it has no exchange or queue label, which
+// would add work for every message.
 func (s *scrape) channelEvents(list []event) {
 	for _, e := range list {
 		if len(e.aggregated) == 0 {
@@ -58,12 +58,12 @@ func (s *scrape) channelEvents(list []event) {
 	}
 }
 
-// attempts adds how often clients tried to log in.
+// attempts adds the login attempt counters.
 func (f *Families) attempts(a *auth.Attempts) {
 	f.tallies("rabbitmq_auth_attempts", a.Protocols(), false)
 }
 
-// sources tells these apart by where they come from, if the node does.
+// sources adds the login attempts by source, if the node tracks them.
 func (s *scrape) sources() {
 	s.tallies("rabbitmq_auth_attempts_detailed", s.s.cfg.Attempts.BySource(), true)
 }

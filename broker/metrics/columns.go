@@ -10,15 +10,15 @@ import (
 	"strings"
 )
 
-// column is a family with one metric for each object of a kind: a queue, a channel. There may be hundreds
-// of thousands of them: so the lines are written as they are made, and nothing is kept.
+// column is a metric family with one series per object, such as a queue or channel. There can be hundreds of thousands,
+// so the lines are streamed instead of buffered.
 type column struct {
 	name, help string // a counter's name ends in _total
 	count      func() int
 	line       func(line []byte, i int) (labels []byte, value float64) // appends the labels of object i
 }
 
-// addColumn adds one for the objects of a list, whose names are escaped.
+// addColumn adds a column for the objects in list, whose names must already be escaped.
 func addColumn[T any](s *scrape, list func() []T, labels func([]byte, *T) []byte, name, help string, value func(*T) float64) {
 	s.columns = append(s.columns, column{s.prefixed(name), help, func() int { return len(list()) }, func(line []byte, i int) ([]byte, float64) {
 		object := &list()[i]
@@ -26,8 +26,8 @@ func addColumn[T any](s *scrape, list func() []T, labels func([]byte, *T) []byte
 	}})
 }
 
-// columned puts columns before all else that is written to an answer: whoever writes that has
-// agreed on one of the text formats with the client, and said so in the header.
+// columned writes the columns at the start of a response, in the text format that the handler negotiated and set in the
+// Content-Type header.
 type columned struct {
 	http.ResponseWriter
 	columns []column
@@ -49,7 +49,7 @@ func (c *columned) Write(b []byte) (int, error) {
 	return c.ResponseWriter.Write(b)
 }
 
-// write writes the family in Prometheus' format, or in OpenMetrics'. Where it fails, Flush says so.
+// write writes the family in the Prometheus or OpenMetrics text format. Write errors are reported by w.Flush.
 func (c *column) write(w *bufio.Writer, open bool) {
 	family, kind := c.name, "gauge"
 	if counted, counter := strings.CutSuffix(c.name, "_total"); counter {
@@ -88,10 +88,10 @@ func appendValue(line []byte, value float64, open bool) []byte {
 
 var escapes = strings.NewReplacer(`\`, `\\`, "\n", `\n`, `"`, `\"`)
 
-// escaped is a label's value as both formats want it. Names in AMQP are octets.
+// escaped escapes a label value for both text formats. AMQP names may be invalid UTF-8.
 func escaped(name string) string { return escapes.Replace(strings.ToValidUTF8(name, "\uFFFD")) }
 
-// answer writes all that the scrape says; names, if there are any, are the only families that are wanted.
+// answer writes the response. If the request has name[] parameters, only those families are included.
 func (s *scrape) answer(w http.ResponseWriter, r *http.Request) {
 	names := r.URL.Query()["name[]"]
 	columns := slices.DeleteFunc(s.columns, func(c column) bool { return (len(names) > 0 && !slices.Contains(names, c.name)) || c.count() == 0 })

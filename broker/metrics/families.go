@@ -8,14 +8,13 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// Families are what one scrape says: metrics of the same name make a family. It is made anew
-// for each scrape and used by one goroutine.
+// Families collects the metrics of one scrape, grouped by name. It is not safe for concurrent use.
 type Families struct {
-	prefix string // instead of rabbitmq_
+	prefix string // replaces rabbitmq_ in names
 	byName map[string]*dto.MetricFamily
 }
 
-// add appends a metric; labels are names and values by turns.
+// add appends a metric. labels alternates names and values.
 func (f *Families) add(kind dto.MetricType, name, help string, labels []string) *dto.Metric {
 	name = f.prefixed(name)
 	family := f.byName[name]
@@ -41,7 +40,7 @@ func (f *Families) add(kind dto.MetricType, name, help string, labels []string) 
 	return m
 }
 
-// prefixed puts the prefix before a name.
+// prefixed replaces the leading rabbitmq_ in name with f.prefix, if that is set.
 func (f *Families) prefixed(name string) string {
 	if rest, ok := strings.CutPrefix(name, "rabbitmq_"); ok && f.prefix != "" {
 		return f.prefix + rest
@@ -49,25 +48,24 @@ func (f *Families) prefixed(name string) string {
 	return name
 }
 
-// Gauge adds what may rise and fall.
+// Gauge adds a gauge.
 func (f *Families) Gauge(name, help string, value float64, labels ...string) {
 	f.add(dto.MetricType_GAUGE, name, help, labels).Gauge = &dto.Gauge{Value: &value}
 }
 
-// Counter adds what only grows while the process lives. Its name must end in _total:
-// OpenMetrics would append it.
+// Counter adds a counter. Its name must end in _total, because OpenMetrics would otherwise append that suffix.
 func (f *Families) Counter(name, help string, value uint64, labels ...string) {
 	n := float64(value)
 	f.add(dto.MetricType_COUNTER, name, help, labels).Counter = &dto.Counter{Value: &n}
 }
 
-// Seconds adds a counter of time.
+// Seconds adds a counter measured in seconds.
 func (f *Families) Seconds(name, help string, value float64, labels ...string) {
 	f.add(dto.MetricType_COUNTER, name, help, labels).Counter = &dto.Counter{Value: &value}
 }
 
-// Histogram adds a distribution: counts[i] is of what is at most bounds[i] and more than the bound
-// before, with one more count for what is beyond all bounds.
+// Histogram adds a histogram. The counts are not cumulative: counts[i] covers (bounds[i-1], bounds[i]], and a final
+// count covers values above all bounds.
 func (f *Families) Histogram(name, help string, bounds []float64, counts []uint64, sum float64, labels ...string) {
 	h := &dto.Histogram{SampleSum: &sum}
 	var total uint64
@@ -81,7 +79,7 @@ func (f *Families) Histogram(name, help string, bounds []float64, counts []uint6
 	f.add(dto.MetricType_HISTOGRAM, name, help, labels).Histogram = h
 }
 
-// sorted are the families by name.
+// sorted returns the families, sorted by name.
 func (f *Families) sorted() []*dto.MetricFamily {
 	repairLabels(f.labelValues)
 	f.addDeprecated()

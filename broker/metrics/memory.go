@@ -2,8 +2,8 @@ package metrics
 
 import rtm "runtime/metrics"
 
-// memory is /metrics/memory-breakdown: what the Go runtime has of the machine, under those of
-// RabbitMQ's names that fit. Together they are all of it.
+// memory serves /metrics/memory-breakdown. It reports the Go runtime's memory classes under the closest RabbitMQ names.
+// They add up to the total.
 func (s *Server) memory(f *Families) {
 	f.identity(s.cfg.Identity(), "memory-breakdown")
 	samples := []rtm.Sample{

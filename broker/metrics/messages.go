@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// event is a counter of stats under RabbitMQ's names.
+// event maps a stats.Event to RabbitMQ's metric names.
 type event struct {
 	event      stats.Event
 	global     string   // rabbitmq_global_messages_..._total
@@ -14,7 +14,7 @@ type event struct {
 	help       string
 }
 
-// incoming are those of publishing, outgoing those by type of queue.
+// incoming lists the publish events. outgoing lists the delivery events, which are labeled by queue type.
 var (
 	incoming = []event{
 		{stats.Publish, "received", []string{"channel_messages_published", "exchange_messages_published"}, "Messages received from publishers."},
@@ -39,10 +39,10 @@ var (
 	}
 )
 
-// queueTypeLabel is RabbitMQ's module for a type of queue.
+// queueTypeLabel returns RabbitMQ's module name for a queue type.
 func queueTypeLabel(t stats.QueueType) string { return "rabbit_" + t.String() + "_queue" }
 
-// messages adds what the node's clients have done with messages.
+// messages adds the node-wide message counters.
 func (f *Families) messages(s *stats.Node) {
 	s.EachProtocol(f.protocol)
 	f.deadLetters(s)
@@ -111,8 +111,7 @@ var deadLetterHelp = map[stats.Death]string{
 	stats.Arrived:       "Dead-lettered messages that their target queues have confirmed.",
 }
 
-// deadLetters adds the deaths that a type of queue can have, as RabbitMQ does. All of
-// Warren's dead letters travel at least once.
+// deadLetters adds RabbitMQ's dead-letter counters by queue type and reason. Warren always dead-letters at least once.
 func (f *Families) deadLetters(s *stats.Node) {
 	for _, t := range []stats.QueueType{stats.Classic, stats.Quorum} {
 		for _, d := range []stats.Death{stats.MaxLen, stats.Expired, stats.Rejected, stats.DeliveryLimit, stats.Arrived} {
@@ -129,7 +128,7 @@ func (f *Families) deadLetters(s *stats.Node) {
 		"queue_type", queueTypeLabel(stats.MQTTQoS0), "dead_letter_strategy", stats.Disabled.String())
 }
 
-// What is said of a queue, and of all together.
+// Help texts shared by the per-queue and aggregated metrics.
 const (
 	helpReady     = "Messages ready for delivery to consumers."
 	helpUnacked   = "Messages delivered to consumers and not yet acknowledged."
@@ -138,8 +137,8 @@ const (
 	helpConsumers = "Number of queue consumers."
 )
 
-// traffic adds what went over the sockets of clients, by virtual host: a sum over all would fall
-// with one that is deleted.
+// traffic adds the bytes exchanged with clients, by virtual host. A single sum would decrease when a virtual host is
+// deleted.
 func (f *Families) traffic(s *stats.Node) {
 	s.VHosts.All(func(vhost string, v *stats.VHost) {
 		f.Counter("rabbitmq_connection_incoming_bytes_total", "Bytes received from clients.", v.Traffic.ReceivedBytes.Load(), "vhost", vhost)
@@ -147,7 +146,7 @@ func (f *Families) traffic(s *stats.Node) {
 	})
 }
 
-// sums adds what RabbitMQ sums up over channels, queues and exchanges in /metrics.
+// sums adds the metrics that RabbitMQ aggregates over channels, queues and exchanges in /metrics.
 func (f *Families) sums(n *Node, s *stats.Node) {
 	total := s.Total()
 	for _, list := range [][]event{incoming, outgoing} {

@@ -105,7 +105,7 @@ func TestScrapes(t *testing.T) {
 			`erlang_vm_dist_node_state{peer="n2"} 3`, "warren_connections_refused_total 3", "warren_connections_blocked 2",
 			`warren_publishers_waiting{cause="queue"} 0`, `warren_publisher_wait_seconds_total{cause="client"} 0`,
 		}},
-		// What RabbitMQ's dashboards ask for.
+		// The series that RabbitMQ's dashboards query.
 		{openMetrics, []string{
 			identity + ".0", `rabbitmq_global_messages_received_total{protocol="amqp091"} 7.0`,
 			`rabbitmq_message_size_bytes_bucket{protocol="amqp091",le="100.0"} 1`, `rabbitmq_message_size_bytes_bucket{protocol="amqp091",le="1e+06"} 2`, "# EOF",
@@ -124,7 +124,7 @@ func TestScrapes(t *testing.T) {
 	}
 }
 
-// A scrape of the sums asks for no single queue, so it costs the same however many there are.
+// An aggregated scrape reads no individual queue, so its cost is independent of the queue count.
 func TestAScrapeOfSumsLooksAtNoQueue(t *testing.T) {
 	_, cfg := newServer(t)
 	looks := 0
@@ -163,7 +163,7 @@ func TestWhereAndWhatIsScrapedCanBeSaid(t *testing.T) {
 	}
 }
 
-// series are the lines of a scrape whose names begin so, without values.
+// series returns the lines of a scrape that start with prefix.
 func series(body, prefix string) (list []string) {
 	for line := range strings.Lines(body) {
 		if strings.HasPrefix(line, prefix) {
@@ -247,7 +247,7 @@ func TestSingleObjects(t *testing.T) {
 		{"/metrics/detailed?family=auth_attempt_detailed_metrics", "rabbitmq_detailed_auth_attempts_detailed_total", []string{
 			`rabbitmq_detailed_auth_attempts_detailed_total{protocol="amqp091",remote_address="10.0.0.1",username="u"} 2`,
 		}},
-		{"/metrics/detailed?family=stream_consumer_metrics", "rabbitmq_detailed_", nil}, // these queues are no streams
+		{"/metrics/detailed?family=stream_consumer_metrics", "rabbitmq_detailed_", nil}, // these queues are not streams
 		{"/metrics/detailed?family=exchange_bindings&vhost=/", `rabbitmq_cluster_exchange_bindings{exchange="x"`, []string{
 			`rabbitmq_cluster_exchange_bindings{exchange="x",type="topic",vhost="/"} 1`,
 		}},
@@ -286,7 +286,7 @@ func TestWhoReadsAStreamMayBeBehind(t *testing.T) {
 	}
 }
 
-// A queue's name may be anything; both formats say it in their way.
+// Both text formats must escape arbitrary queue names.
 func TestNamesOfQueuesAreEscaped(t *testing.T) {
 	_, cfg := newServer(t)
 	cfg.Queues = func(context.Context) []Queue {
@@ -328,7 +328,7 @@ func TestTheBreakdownOfMemoryIsAllOfIt(t *testing.T) {
 	}
 }
 
-// Names that are RabbitMQ's may break the rules, ours may not.
+// Warren's own metric names must pass the Prometheus linter. Names taken from RabbitMQ are exempt.
 func TestNamesFollowTheRules(t *testing.T) {
 	s, _ := newServer(t)
 	problems, err := testutil.GatherAndLint(gatherer(s.aggregated))

@@ -7,11 +7,11 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// Identity is who a node is.
+// Identity identifies a node and its cluster.
 type Identity struct {
 	Node, Cluster, ClusterID string
-	Version                  string // Warren's
-	RabbitMQVersion          string // that clients compare with
+	Version                  string // Warren's version
+	RabbitMQVersion          string // the RabbitMQ version reported to clients
 }
 
 // Node is a node's own state at one moment.
@@ -23,9 +23,9 @@ type Node struct {
 	MemoryAlarm, DiskAlarm  bool
 	Connections, Channels   int
 	Queues                  Queues
-	Unreachable             int      // nodes of the cluster that do not run
-	Peers                   []string // names of the other nodes that do
-	LogBytes, LogSyncs      uint64   // written to disk, and how often
+	Unreachable             int      // cluster nodes that are down or unreachable
+	Peers                   []string // names of the other running nodes
+	LogBytes, LogSyncs      uint64   // bytes written to the log, and disk syncs
 }
 
 // Queues are the totals of the queues that a node leads.
@@ -33,13 +33,13 @@ type Queues struct {
 	Count          int
 	Paused         int
 	Ready, Unacked uint64
-	Bytes          uint64    // of all messages
-	DeadLetters    uint64    // on their way
+	Bytes          uint64    // total message size
+	DeadLetters    uint64    // pending dead letters
 	Scheduled      uint64    // not due yet
-	Oldest         time.Time // when the oldest message was published, but for streams; zero without any
+	Oldest         time.Time // publish time of the oldest message, excluding streams; zero if none
 }
 
-// age is how long ago something was, in seconds; 0 for what never was.
+// age returns the seconds since at, or 0 for the zero time.
 func age(at time.Time) float64 {
 	if at.IsZero() {
 		return 0
@@ -54,7 +54,7 @@ func flag(b bool) float64 {
 	return 0
 }
 
-// identity is what all panels of RabbitMQ's dashboards are joined with.
+// identity adds the info metrics that every panel of RabbitMQ's dashboards joins on.
 func (f *Families) identity(i Identity, endpoint string) {
 	f.Gauge("rabbitmq_identity_info", "Node and cluster identity, in the labels. The value is always 1.", 1,
 		"rabbitmq_node", i.Node, "rabbitmq_cluster", i.Cluster, "rabbitmq_cluster_permanent_id", i.ClusterID, "rabbitmq_endpoint", endpoint)
@@ -63,14 +63,14 @@ func (f *Families) identity(i Identity, endpoint string) {
 		"erlang_version", "n/a", "product_name", "Warren", "product_version", i.Version)
 }
 
-// usage adds what a node uses of its machine.
+// usage adds the node's resource usage.
 func (f *Families) usage(n *Node) {
 	f.Gauge("rabbitmq_process_open_fds", "Open file descriptors.", float64(n.OpenFiles))
 	f.Gauge("rabbitmq_process_resident_memory_bytes", "Memory in use. This value is compared with the memory alarm threshold.", float64(n.MemoryUsed))
 	f.Gauge("rabbitmq_disk_space_available_bytes", "Free space on the file system of the data directory.", float64(n.DiskFree))
 }
 
-// limits adds how much it may use.
+// limits adds the node's resource limits and uptime.
 func (f *Families) limits(n *Node) {
 	f.Gauge("rabbitmq_process_max_fds", "Limit on open file descriptors.", float64(n.MaxFiles))
 	f.Gauge("rabbitmq_resident_memory_limit_bytes", "Memory alarm threshold. Publishers are blocked when memory use exceeds it.", float64(n.MemoryLimit))
@@ -78,13 +78,13 @@ func (f *Families) limits(n *Node) {
 	f.Gauge("rabbitmq_erlang_uptime_seconds", "Node uptime.", time.Since(n.Started).Seconds())
 }
 
-// disk adds what was written to the log.
+// disk adds the log's write counters.
 func (f *Families) disk(n *Node) {
 	f.Counter("rabbitmq_io_write_bytes_total", "Bytes written to the Raft log.", n.LogBytes)
 	f.Counter("rabbitmq_io_sync_ops_total", "Writes to the Raft log that were synced to disk.", n.LogSyncs)
 }
 
-// state adds what a node is short of, and which others it sees.
+// state adds the node's resource alarms and peer reachability.
 func (f *Families) state(n *Node) {
 	f.Gauge("rabbitmq_alarms_memory_used_watermark", "1 if the memory alarm is in effect, otherwise 0.", flag(n.MemoryAlarm))
 	f.Gauge("rabbitmq_alarms_free_disk_space_watermark", "1 if the disk alarm is in effect, otherwise 0.", flag(n.DiskAlarm))
@@ -95,7 +95,7 @@ func (f *Families) state(n *Node) {
 	}
 }
 
-// totals adds what there is on a node.
+// totals adds the node's object counts.
 func (f *Families) totals(n *Node, s *stats.Node) {
 	f.Gauge("rabbitmq_connections", "Open connections.", float64(n.Connections))
 	f.Gauge("warren_connections_blocked", "Connections that are blocked because a queue that they publish to is affected by a memory or disk alarm.", float64(s.Blocked.Load()))
@@ -110,7 +110,7 @@ func (f *Families) totals(n *Node, s *stats.Node) {
 	f.Gauge("warren_queues_paused", "Paused queues that this node leads.", float64(n.Queues.Paused))
 }
 
-// churn adds what has come and gone.
+// churn adds the churn counters for connections, channels and queues.
 func (f *Families) churn(s *stats.Node) {
 	for c, name := range map[stats.Churn]string{
 		stats.ConnectionCreated: "connections_opened", stats.ConnectionClosed: "connections_closed",

@@ -22,17 +22,17 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Queue is how a queue stands that is led here.
+// Queue holds the statistics of a queue that this node leads.
 type Queue struct {
 	ID             queue.ID
 	VHost, Name    string
 	Type           stats.QueueType
 	Ready, Unacked uint64
-	Bytes          uint64 // of all messages
-	OutBytes       uint64 // of those that consumers have, as far as known
+	Bytes          uint64 // total message size
+	OutBytes       uint64 // size of the unacknowledged messages, where known
 	Consumers      int
-	Capacity       float64 // the part of the last seconds in which nothing waited for them
-	Memory         uint64  // that it takes
+	Capacity       float64 // fraction of recent time in which no message waited for a consumer
+	Memory         uint64  // memory use
 	InMemory       bool    // its messages are in the memory of one node
 	Paused         bool
 	Grouped        bool        // it has message groups
@@ -44,20 +44,20 @@ type Queue struct {
 	SpilledBytes   uint64      // their size
 	Scheduled      uint64      // messages that are not due yet
 	Oldest         time.Time   // when its first message was published; zero without one
-	Unread         uint64      // of a stream: what the consumer that is behind most has not got
-	Published      uint64      // messages that ever came into it
-	Events         stats.Tally // since it is led here
+	Unread         uint64      // for a stream, the lag of the slowest consumer
+	Published      uint64      // messages ever enqueued
+	Events         stats.Tally // since this node became leader
 
 	Ledger *queue.Ledger // nil if it is unknown
 }
 
-// family is one of RabbitMQ's groups of metrics, by whose names /metrics/detailed is asked.
+// family is one of RabbitMQ's metric groups, selected by the family parameter of /metrics/detailed.
 type family struct {
 	name string
 	add  func(*scrape)
 }
 
-// scrape is one request for single objects.
+// scrape is one request for per-object metrics.
 type scrape struct {
 	Families
 	columns []column
@@ -65,7 +65,7 @@ type scrape struct {
 	vhosts  []string // nil: all
 	names   *pattern.Pattern
 
-	// These look once, and only when a family asks; names are escaped.
+	// These load their data lazily, at most once. Names in the results are escaped.
 	node        func() *Node
 	queues      func() []Queue
 	heads       func() []head
@@ -73,7 +73,7 @@ type scrape struct {
 	channels    func() []Channel
 }
 
-// families are those that have a meaning here.
+// families lists the RabbitMQ metric groups that Warren supports.
 var families = []family{
 	{"connection_churn_metrics", func(s *scrape) { s.churn(s.s.cfg.Stats) }},
 	{"node_coarse_metrics", func(s *scrape) { s.usage(s.node()) }},
@@ -104,7 +104,7 @@ var clusterFamilies = []family{
 	{"exchange_names", (*scrape).exchangeNames},
 }
 
-// queueFamilies are those that come with rabbitmq_queue_info.
+// queueFamilies lists the groups that also emit rabbitmq_queue_info.
 var queueFamilies = []string{"queue_coarse_metrics", "queue_consumer_count", "queue_metrics"}
 
 func (s *Server) scrape(ctx context.Context) *scrape {
@@ -141,7 +141,7 @@ func (s *Server) scrape(ctx context.Context) *scrape {
 
 func (s *scrape) wants(vhost string) bool { return s.vhosts == nil || slices.Contains(s.vhosts, vhost) }
 
-// perObject is /metrics/per-object.
+// perObject serves /metrics/per-object.
 func (s *scrape) perObject(url.Values) error {
 	s.identity(s.s.cfg.Identity(), "per-object")
 	s.totals(s.node(), s.s.cfg.Stats)
@@ -156,10 +156,10 @@ func (s *scrape) perObject(url.Values) error {
 	return nil
 }
 
-// maxFilter bounds the expression that names of queues are compared with.
+// maxFilter limits the length of the queue name filter.
 const maxFilter = 1024
 
-// detailed is /metrics/detailed: the families that are asked for.
+// detailed serves /metrics/detailed, with the requested families.
 func (s *scrape) detailed(q url.Values) error {
 	if q.Has("vhost") {
 		s.vhosts = q["vhost"]
@@ -234,7 +234,7 @@ func (s *scrape) queueSizes() {
 	s.perQueue("warren_queue_oldest_message_age_seconds", "Age of the oldest message in the queue.", func(q *Queue) float64 { return age(q.Oldest) })
 }
 
-// maxHeads is how many queues a scrape may be about for their first messages to be read.
+// maxHeads is the largest number of queues for which a scrape reads the head messages.
 const maxHeads = 500
 
 // head is the timestamp of a queue's first message.
@@ -260,7 +260,7 @@ func (s *Server) heads(ctx context.Context, queues []Queue) (list []head) {
 	return list
 }
 
-// stored are the messages that a queue keeps in one of two ways.
+// stored adds the per-queue metrics for one kind of storage, memory or disk.
 func (s *scrape) stored(how, help string, is func(*Queue) bool) {
 	only := func(value func(*Queue) uint64) func(*Queue) float64 {
 		return func(q *Queue) float64 {
@@ -295,7 +295,7 @@ func (s *scrape) queueInfo() {
 	}, "rabbitmq_queue_info", "1 for each queue that this node leads.", func(*Queue) float64 { return 1 })
 }
 
-// published is how many messages came into each queue. RabbitMQ tells them apart by exchange, too.
+// published adds each queue's publish count. Unlike RabbitMQ, it has no exchange label.
 func (s *scrape) published(name string) {
 	addColumn(s, s.queues, func(line []byte, q *Queue) []byte {
 		return appendLabel(appendLabel(line, "queue", q.Name), "queue_vhost", q.VHost)
@@ -318,7 +318,7 @@ func (s *scrape) vhostStatus() {
 	})
 }
 
-// named shows the exchanges that clients can see, but for the default ones.
+// named calls f for each exchange, except default and internal exchanges.
 func (s *scrape) named(f func(t *topology.Topology, x *topology.Exchange, labels []string)) {
 	s.s.cfg.View(func(t *topology.Topology) {
 		for _, vhost := range t.VHosts() {
@@ -343,7 +343,7 @@ func (s *scrape) exchangeNames() {
 	})
 }
 
-// single answers scrapes of single objects, of which there may be many: few at once.
+// single serves per-object scrapes. They can be large, so their concurrency is limited.
 func (s *Server) single(fill func(*scrape, url.Values) error) http.Handler {
 	return gzipped.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		select {
@@ -364,8 +364,7 @@ func (s *Server) single(fill func(*scrape, url.Values) error) http.Handler {
 	}))
 }
 
-// text answers with families in one of the text formats, as it goes: all of it may be too much
-// to be kept.
+// text streams families in a text format, because the response may be too large to buffer.
 func (s *Server) text(list []*dto.MetricFamily) http.Handler {
 	h := promhttp.HandlerFor(prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) { return list, nil }), promhttp.HandlerOpts{
 		ErrorLog: errorLog{s.cfg.Logger}, ErrorHandling: promhttp.HTTPErrorOnError, EnableOpenMetrics: true, DisableCompression: true,

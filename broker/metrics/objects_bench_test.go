@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// discarded is an answer that nobody reads.
+// discarded is a ResponseWriter that only counts bytes.
 type discarded struct {
 	http.ResponseWriter
 	bytes int
@@ -22,7 +22,7 @@ func (d *discarded) Write(b []byte) (int, error) {
 	return io.Discard.Write(b)
 }
 
-// BenchmarkPerObjectOf100000Queues is a scrape of single objects, plain and packed as Prometheus asks for it.
+// BenchmarkPerObjectOf100000Queues measures a per-object scrape, with and without gzip.
 func BenchmarkPerObjectOf100000Queues(b *testing.B) {
 	_, cfg := newServer(b)
 	cfg.Queues = func(context.Context) []Queue {

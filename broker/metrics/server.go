@@ -26,10 +26,10 @@ import (
 )
 
 const (
-	// scrapes bounds how many are answered at once, and scrapeTime how long one takes.
+	// scrapes limits concurrent scrapes, and scrapeTime is their timeout.
 	scrapes    = 4
 	scrapeTime = 30 * time.Second
-	// singlesAtOnce bounds those of single objects.
+	// singlesAtOnce limits concurrent per-object scrapes.
 	singlesAtOnce = 2
 	// headerTime and headerBytes limit what an unauthenticated client may send.
 	headerTime  = 5 * time.Second
@@ -37,44 +37,44 @@ const (
 	idleTime    = 2 * time.Minute
 )
 
-// Health are a node's answers to probes: nil when all is well, else what is not.
+// Health holds the node's health probes. Each returns nil if the node is healthy.
 type Health struct {
-	Live    func() error // must not depend on other nodes: whoever fails it is killed
-	Ready   func() error // clients may be sent here
-	Started func() error // it has been ready once
+	Live    func() error // must not depend on other nodes, because a failure restarts this one
+	Ready   func() error // the node can serve clients
+	Started func() error // the node has been ready at least once
 }
 
-// Config is what a Server tells. Fields without a default are required.
+// Config holds a Server's data sources. Fields without a default are required.
 type Config struct {
 	Identity func() Identity
 	Node     func() Node
 	Stats    *stats.Node
 	Health   Health
-	// Queues are those that this node leads.
+	// Queues returns the queues that this node leads.
 	Queues func(context.Context) []Queue
-	// Heads reads the first messages of some for the timestamps that they have, in seconds since 1970; nil: nobody does.
+	// Heads returns the timestamp property, in Unix seconds, of the first message in each given queue. It may be nil.
 	Heads func(context.Context, []queue.ID) map[queue.ID]int64
-	// Connections and Channels are those of this node's clients.
+	// Connections and Channels list this node's client connections and channels.
 	Connections func() []Connection
 	Channels    func() []Channel
-	Attempts    *auth.Attempts // to log in
-	// View shows the definitions.
+	Attempts    *auth.Attempts // login attempts
+	// View gives read access to the definitions.
 	View func(func(*topology.Topology))
-	// Replication adds what there is to say of the log and its replicas; nil: nothing.
+	// Replication adds the log and replica metrics. It may be nil.
 	Replication func(*Families)
-	Path        string // of all endpoints but the probes': "/metrics"
-	PerObject   bool   // they are at Path itself, too, instead of the sums
-	// Guard lets those through who may see metrics; nil: all may. Probes ask nobody.
+	Path        string // base path of all endpoints except the probes; default "/metrics"
+	PerObject   bool   // serve per-object metrics at Path instead of aggregated ones
+	// Guard is optional authentication middleware for the metrics endpoints. Probes bypass it.
 	Guard  func(http.Handler) http.Handler
-	Logger *slog.Logger // slog.Default()
+	Logger *slog.Logger // default slog.Default()
 }
 
 // Server answers scrapes and probes.
 type Server struct {
 	cfg     Config
 	mux     *http.ServeMux
-	runtime *prometheus.Registry // of the Go process
-	singles chan struct{}        // scrapes of single objects that are under way
+	runtime *prometheus.Registry // Go runtime metrics
+	singles chan struct{}        // semaphore for per-object scrapes
 }
 
 // New makes a Server.
@@ -112,7 +112,7 @@ func New(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// gatherer makes families of one endpoint.
+// gatherer collects the metric families of one endpoint.
 type gatherer func(*Families)
 
 // Gather implements prometheus.Gatherer.
@@ -125,7 +125,7 @@ func (g gatherer) Gather() ([]*dto.MetricFamily, error) {
 func (s *Server) serve(g prometheus.Gatherer) http.Handler {
 	return promhttp.HandlerFor(g, promhttp.HandlerOpts{
 		ErrorLog: errorLog{s.cfg.Logger}, ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: scrapes, Timeout: scrapeTime,
-		EnableOpenMetrics: true, // where le is "100.0", as RabbitMQ's dashboards have it
+		EnableOpenMetrics: true, // formats le as "100.0", which RabbitMQ's dashboards expect
 	})
 }
 
@@ -135,7 +135,7 @@ func (l errorLog) Println(v ...any) {
 	l.logger.Warn("metrics scrape failed", "error", fmt.Sprint(v...))
 }
 
-// aggregated is /metrics.
+// aggregated serves /metrics.
 func (s *Server) aggregated(f *Families) {
 	n := s.cfg.Node()
 	f.identity(s.cfg.Identity(), "aggregated")
@@ -152,7 +152,7 @@ func (s *Server) aggregated(f *Families) {
 	s.cfg.Replication(f)
 }
 
-// probe answers 200 with ok, or 503 with what is wrong.
+// probe responds with 200 and "ok", or with 503 and the error.
 func probe(check func() error) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Cache-Control", "no-store")

@@ -99,7 +99,7 @@ type Message struct {
 	Payload    []byte
 	Properties []byte // opaque to this package
 	Expiry     uint32 // Message Expiry Interval in seconds; 0 means none
-	ClientID   string // of the publisher
+	ClientID   string // the publisher's client ID
 }
 
 // Size is the number of bytes that count against the limits.

@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// Whoever runs out of time while the answer is written gets it all the same: returning
-// earlier would let two goroutines at it.
+// If the context ends while a query is running, the caller still waits for it. Returning early would be a data race.
 func TestAnAnswerThatIsBegunIsAwaited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := New(Config{})

@@ -12,11 +12,12 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// headsTime bounds how long messages are read for one question about the first ones: a node whose answer takes long is left out.
+// headsTime limits the time that one query spends reading head messages, because slow nodes are omitted from
+// cluster-wide results.
 const headsTime = time.Second
 
-// Heads are the timestamps, in seconds since 1970, that publishers have given the first messages of queues that are led here,
-// as far as they are read in a while: each is a read of the log.
+// Heads returns the timestamp property, in Unix seconds, of the first message in each given queue that this node leads.
+// Each needs a log read, so queues not read within headsTime are omitted.
 func (r *Recorder) Heads(ctx context.Context, ids []queue.ID) map[queue.ID]int64 {
 	ctx, cancel := context.WithTimeout(ctx, headsTime)
 	defer cancel()
@@ -24,7 +25,7 @@ func (r *Recorder) Heads(ctx context.Context, ids []queue.ID) map[queue.ID]int64
 	for _, e := range r.cfg.Engines() {
 		heads, err := e.Heads(ctx, ids)
 		if err != nil {
-			continue // it leads no more, or the time is over
+			continue // leadership was lost, or time ran out
 		}
 		for _, h := range heads {
 			if v := message.Stored(h.Properties); v.HasTimestamp() {
@@ -55,7 +56,7 @@ func (r *Recorder) headColumn(ctx context.Context, c *Column) map[uint64]leader.
 			include := func(id queue.ID, vhost string) bool { return vhosts[vhost] && (!c.Resume || unread[id]) }
 			g, err := e.HeadColumn(ctx, headsTime, include, headValue)
 			if err != nil {
-				return // it leads no more
+				return // leadership was lost
 			}
 			mu.Lock()
 			defer mu.Unlock()

@@ -2,19 +2,19 @@ package observe
 
 import "github.com/warrenmq/warren/broker/leader"
 
-// leadership knows which groups this node leads, and how many messages came and went with them:
-// those had been in their queues before, or are in them still, which is no change.
+// leadership tracks the groups that this node leads and their message counts, so that a leader change does not appear
+// as messages being published or consumed.
 type leadership struct {
-	groups map[uint64]led // as of the last look
+	groups map[uint64]led // as of the last poll
 }
 
-// led is a group that is led here.
+// led is a group that this node leads.
 type led struct {
 	engine *leader.Engine
 	lengths
 }
 
-// lengths are how many messages there are, by virtual host.
+// lengths holds message counts by virtual host.
 type lengths map[string]leader.Length
 
 func (l lengths) add(more lengths) {
@@ -24,15 +24,15 @@ func (l lengths) add(more lengths) {
 	}
 }
 
-// still says whether the group is led as it was at the last look.
+// still reports whether the group has the same engine as at the last poll.
 func (l *leadership) still(group uint64, e *leader.Engine) bool { return l.groups[group].engine == e }
 
-// look takes over which groups are led now. It returns what came with them, less what went: where that is
-// more, the difference counts as uint64 does, and so do samples that are shifted by it.
+// look records the groups that this node now leads. It returns the message counts of gained groups minus those of lost
+// groups. A negative result wraps around as a uint64, as do the samples shifted by it.
 func (l *leadership) look(now map[uint64]led) (moved lengths) {
 	moved = make(lengths)
 	for group, g := range l.groups {
-		if now[group].engine != g.engine { // another leads it, or it is led anew
+		if now[group].engine != g.engine { // leadership was lost, or lost and regained
 			for vhost, n := range g.lengths {
 				moved.add(lengths{vhost: {Ready: -n.Ready, Unacked: -n.Unacked}})
 			}

@@ -16,34 +16,34 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// Config is what a Recorder watches, and what it keeps.
+// Config sets a Recorder's data sources and sample retention.
 type Config struct {
 	Stats    *stats.Node
-	Engines  func() map[uint64]*leader.Engine // those that run, by group
-	Clients  func() *core.Broker              // nil while there are none
-	Machine  func() []uint64                  // by NodeSchema
-	HasVHost func(name string) bool           // nil: all are there
+	Engines  func() map[uint64]*leader.Engine // running engines, by group
+	Clients  func() *core.Broker              // returns nil until the node serves clients
+	Machine  func() []uint64                  // uses NodeSchema
+	HasVHost func(name string) bool           // if nil, every vhost is assumed to exist
 
-	// Global is what is kept of the node and its virtual hosts, Detailed of single objects:
-	// by default an hour, and ten minutes. What rates need is kept anyway, and no more of
-	// queues when more than Busy of a group (10,000) change in one second.
+	// Global is the retention for the node and its virtual hosts (default 1 hour), and Detailed for individual objects
+	// (default 10 minutes). The samples needed for rates are always kept. If more than Busy queues of a group (default
+	// 10,000) change in one second, only those samples are kept for them.
 	Global, Detailed stats.Retention
 	Busy             int
 }
 
-// The retention by default. RabbitMQ's own pages show the last minute in steps of 5 s.
+// Default retention. RabbitMQ's management UI shows the last minute in steps of 5 s.
 var (
 	DefaultGlobal   = stats.Retention{{Age: 60, Step: 1}, {Age: 600, Step: 5}, {Age: 3600, Step: 60}}
 	DefaultDetailed = stats.Retention{{Age: 60, Step: 1}, {Age: 600, Step: 10}}
 )
 
-// NodeSchema is what is sampled of a node as a process.
+// NodeSchema lists the process metrics that are sampled for a node.
 var NodeSchema = stats.Schema{
 	{Name: "mem_used", Family: stats.NodeStats, Falls: true}, {Name: "fd_used", Family: stats.NodeStats, Falls: true},
 	{Name: "sockets_used", Family: stats.NodeStats, Falls: true}, {Name: "proc_used", Family: stats.NodeStats, Falls: true},
 	{Name: "disk_free", Family: stats.NodeStats, Falls: true}, {Name: "gc_num", Family: stats.NodeStats},
 	{Name: "gc_bytes_reclaimed", Family: stats.NodeStats}, {Name: "context_switches", Family: stats.NodeStats},
-	{Name: "cpu_time", Family: stats.NodeStats}, // ms, of all processors
+	{Name: "cpu_time", Family: stats.NodeStats}, // milliseconds, summed over all cores
 }
 
 // Recorder samples one node.
@@ -51,24 +51,24 @@ type Recorder struct {
 	cfg  Config
 	asks chan ask
 
-	global, detailed stats.Retention // with what rates need
+	global, detailed stats.Retention // extended by Retention.WithRates
 
-	// Run's own.
-	second  int64 // the last that is over and was noted
+	// Owned by the Run goroutine.
+	second  int64 // the last complete second that was sampled
 	queues  map[queue.ID]*record
-	lengths lengths // of the queues that are led here
+	lengths lengths // totals for the queues that this node leads
 	leads   leadership
 	churn   *stats.History
 	machine *stats.History
 }
 
-// record is what is kept of a queue that was used.
+// record holds the samples of a queue that has had activity.
 type record struct {
-	stats.History        // of stats.QueueSchema
-	group         uint64 // that it was led in last
+	stats.History        // uses stats.QueueSchema
+	group         uint64 // the group in which it was last seen
 }
 
-// ask is a question that Run answers, as it owns what is known.
+// ask is a query for the Run goroutine, which owns the samples.
 type ask struct {
 	f    func()
 	done chan struct{}
@@ -111,7 +111,7 @@ func (r *Recorder) Run(ctx context.Context) error {
 	}
 }
 
-// Retention is what is kept of the node and its virtual hosts, and of single objects.
+// Retention returns Config.Global and Config.Detailed.
 func (r *Recorder) Retention() (global, detailed stats.Retention) {
 	return r.cfg.Global, r.cfg.Detailed
 }
@@ -120,8 +120,8 @@ func untilNext(now time.Time) time.Duration {
 	return now.Truncate(time.Second).Add(time.Second).Sub(now)
 }
 
-// with has Run do f, while nothing else changes what is known; false when ctx ends before
-// Run begins. Once it has, with waits: f writes what the caller reads.
+// with runs f on the Run goroutine. It returns false if ctx ends before f starts. Once f has started, with always waits
+// for it, because f writes the caller's variables.
 func (r *Recorder) with(ctx context.Context, f func()) bool {
 	a := ask{f, make(chan struct{})}
 	select {
@@ -133,10 +133,10 @@ func (r *Recorder) with(ctx context.Context, f func()) bool {
 	}
 }
 
-// machineEvery is how often the process is looked at, in seconds: that takes longer than the rest.
+// machineEvery is the sampling interval for process metrics, in seconds. They cost more to collect than the rest.
 const machineEvery = 5
 
-// sample notes how all stood at the end of a second.
+// sample records all statistics as of the end of the given second.
 func (r *Recorder) sample(ctx context.Context, second int64) {
 	r.second = second
 	r.lookAtQueues(ctx, second)
@@ -160,17 +160,17 @@ func (r *Recorder) sample(ctx context.Context, second int64) {
 	}
 }
 
-// lookAtQueues notes the queues that have changed since the last look.
+// lookAtQueues samples the queues that have changed since the last poll.
 func (r *Recorder) lookAtQueues(ctx context.Context, second int64) {
 	clear(r.lengths)
 	leads := make(map[uint64]led)
 	for group, e := range r.cfg.Engines() {
 		changed, vhosts, err := e.Changed(ctx)
 		if err != nil {
-			continue // it leads no more
+			continue // leadership was lost
 		}
 		if !r.leads.still(group, e) {
-			r.forgetQueues(func(of uint64) bool { return of == group }) // others may have led them since
+			r.forgetQueues(func(of uint64) bool { return of == group }) // another node may have led them meanwhile
 		}
 		keep := r.detailed
 		if len(changed) > r.cfg.Busy {
@@ -187,7 +187,7 @@ func (r *Recorder) lookAtQueues(ctx context.Context, second int64) {
 	}
 }
 
-// watch sees that the lengths of a virtual host are sampled, though it may have no clients here.
+// watch ensures that a virtual host's queue lengths are sampled, even if it has no clients on this node.
 func (r *Recorder) watch(vhost string) *stats.History {
 	h := &r.cfg.Stats.VHosts.Of(vhost).Lengths
 	h.Begin(lengthRow(leader.Length{}))
@@ -212,8 +212,8 @@ func (r *Recorder) note(group uint64, f *leader.Figures, second int64, keep stat
 	q.Add(second, f.Row(), keep)
 }
 
-// asBefore is how a queue stood before the first change that this node's leadership has seen:
-// all events are newer, and so are the messages that came since.
+// asBefore returns a queue's baseline row from before the first change seen by this leader. It excludes all events and
+// all messages published since then.
 func asBefore(f *leader.Figures) []uint64 {
 	e := &f.Events
 	came := f.Ready + f.Unacked + e[stats.Ack] + e[stats.DeliverNoAck] + e[stats.GetNoAck]
@@ -222,7 +222,7 @@ func asBefore(f *leader.Figures) []uint64 {
 	return before.Row()
 }
 
-// Forget begins to sample anew.
+// Forget discards all samples.
 func (r *Recorder) Forget(ctx context.Context) {
 	r.with(ctx, func() {
 		clear(r.queues)
@@ -238,7 +238,8 @@ func (r *Recorder) Forget(ctx context.Context) {
 	})
 }
 
-// sweepEvery is how often what is kept is dropped of queues that others lead now, and of virtual hosts that are gone.
+// sweepEvery is the interval, in seconds, for dropping the samples of deleted virtual hosts and of queues that other
+// nodes now lead.
 const sweepEvery = 60
 
 func (r *Recorder) sweep() {
@@ -247,7 +248,7 @@ func (r *Recorder) sweep() {
 	if r.cfg.HasVHost == nil {
 		return
 	}
-	// Queues outlive their virtual host by a moment, and what they count then makes its counters anew.
+	// Queues briefly outlive their virtual host, and can re-create its counters.
 	var names []string
 	r.cfg.Stats.VHosts.All(func(name string, _ *stats.VHost) { names = append(names, name) })
 	for _, name := range names {
@@ -257,7 +258,7 @@ func (r *Recorder) sweep() {
 	}
 }
 
-// forgetQueues drops what is kept of the queues of some groups.
+// forgetQueues drops the queue samples of the selected groups.
 func (r *Recorder) forgetQueues(of func(group uint64) bool) {
 	for id, q := range r.queues {
 		if of(q.group) {

@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/transient"
 )
 
-// group is a queue group of this process.
+// group is an in-process queue group.
 type group struct {
 	t      *testing.T
 	log    *transient.Log
@@ -50,8 +50,8 @@ func (g *group) publish(to queue.ID, n int) {
 	g.engine.Publish(b.Seal(queue.Session{Incarnation: 1, Epoch: 1}, g.batch), func(queue.Answer, error) {})
 }
 
-// What happens to queues shows at once in figures, and each second in samples and rates; what
-// was there before counts as no change.
+// Current statistics update immediately, and samples and rates every second. Preexisting messages do not count as a
+// change.
 func TestQueuesAreSampledEachSecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
@@ -128,8 +128,8 @@ func TestQueuesAreSampledEachSecond(t *testing.T) {
 	})
 }
 
-// When nodes have just started, a group may be led by one and then by another: what they
-// have sampled adds up to what was there at each time, also while nobody led.
+// When leadership moves between newly started nodes, their samples add up to the true length at all times, even while
+// there is no leader.
 func TestWhatSeveralNodesHaveLedIsCountedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, t.Context(), 1)
@@ -186,8 +186,7 @@ func TestWhatSeveralNodesHaveLedIsCountedOnce(t *testing.T) {
 	})
 }
 
-// What comes with a group that a node leads anew was there before, and what goes with one that
-// it leads no more is there still: only what clients do is a rate.
+// Gaining or losing a group does not affect rates. Only client activity does.
 func TestAChangeOfLeadersIsNoRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, t.Context(), 1)
@@ -218,7 +217,7 @@ func TestAChangeOfLeadersIsNoRate(t *testing.T) {
 		}
 		check("before", 0)
 		leads.Store(true)
-		r.Totals(t.Context(), &stats.Ranges{}) // may be the first to look
+		r.Totals(t.Context(), &stats.Ranges{}) // may notice the change before the sampler does
 		check("with a thousand messages", 0)
 		g.publish(1, 10)
 		check("ten more", 2)
@@ -237,8 +236,8 @@ func TestAChangeOfLeadersIsNoRate(t *testing.T) {
 	})
 }
 
-// What a queue got while others led it is no rate where it is led again, though its samples
-// of the first time may still be there.
+// When a node regains a queue, messages published under other leaders do not affect its rates, even if old samples
+// remain.
 func TestAQueueThatComesBackHasNoRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, t.Context(), 1)
@@ -275,7 +274,7 @@ func TestAQueueThatComesBackHasNoRate(t *testing.T) {
 	})
 }
 
-// What is in memory is not written to disk, however much is published to it.
+// In-memory queues report no disk writes.
 func TestColumnsOfTheDiskLeaveOutQueuesInMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
@@ -314,7 +313,7 @@ func (l tardy) Message(ref queue.Ref) (queue.Message, bool, error) {
 	return l.Log.Message(ref)
 }
 
-// Who asks for first messages waits no longer however many groups are led here: other nodes give up after 2 s.
+// The time limit for reading head messages covers all groups together, because other nodes time out after 2 s.
 func TestFirstMessagesAreReadForASecondAtMost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())

@@ -9,15 +9,15 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// Queue is how a queue stands that is led here.
+// Queue holds the statistics of a queue that this node leads.
 type Queue struct {
 	leader.Figures
-	Sampled stats.Figures // by stats.QueueSchema
-	Served  float64       // the part of the last seconds in which nothing waited for its consumers
-	Changed int64         // the second in which anything happened last, as far as known
+	Sampled stats.Figures // uses stats.QueueSchema
+	Served  float64       // fraction of recent time in which no message waited for a consumer
+	Changed int64         // Unix time of the last known activity
 }
 
-// Queues are the figures of the queues named by ids as far as they are led here, in no order.
+// Queues returns the statistics of those given queues that this node leads, in no particular order.
 func (r *Recorder) Queues(ctx context.Context, ids []queue.ID, ranges *stats.Ranges) []Queue {
 	var list []leader.Figures
 	for _, e := range r.cfg.Engines() {
@@ -28,7 +28,7 @@ func (r *Recorder) Queues(ctx context.Context, ids []queue.ID, ranges *stats.Ran
 	return r.sampled(ctx, list, ranges)
 }
 
-// AllQueues are the figures of all queues that are led here and were ever used.
+// AllQueues returns the statistics of every queue that this node leads and that has ever been used.
 func (r *Recorder) AllQueues(ctx context.Context) []Queue {
 	var list []leader.Figures
 	for _, e := range r.cfg.Engines() {
@@ -39,8 +39,8 @@ func (r *Recorder) AllQueues(ctx context.Context) []Queue {
 	return r.sampled(ctx, list, &stats.Ranges{})
 }
 
-// Values are what of says of the queues that are led here, and of their groups, where that is anything
-// but 0, in no order; see leader.Engine.Values.
+// Values evaluates a metric for each queue that this node leads, and returns the nonzero results in no particular
+// order; see leader.Engine.Values.
 func (r *Recorder) Values(ctx context.Context, ages bool, of func(group uint64, f *leader.Figures) float64) []leader.Value {
 	if ages {
 		return r.values(ctx, Column{Kind: Age, Of: of})
@@ -73,7 +73,7 @@ func readyIfConsumed(_ uint64, f *leader.Figures) float64 {
 	return float64(f.Ready) + 1
 }
 
-// sampled adds what is known of the time before.
+// sampled adds the recorded history to the current statistics.
 func (r *Recorder) sampled(ctx context.Context, list []leader.Figures, ranges *stats.Ranges) []Queue {
 	queues := make([]Queue, len(list))
 	r.with(ctx, func() {
@@ -83,7 +83,7 @@ func (r *Recorder) sampled(ctx context.Context, list []leader.Figures, ranges *s
 			if q == nil && !ranges.Any() {
 				continue
 			}
-			if q == nil { // it has not changed since this node leads it
+			if q == nil { // unchanged since this node became leader
 				q = new(record)
 			}
 			queues[i].Changed = q.History.Changed()
@@ -97,10 +97,10 @@ func (r *Recorder) sampled(ctx context.Context, list []leader.Figures, ranges *s
 	return queues
 }
 
-// readyColumn is that of messages_ready.
+// readyColumn is the index of messages_ready in stats.QueueSchema.
 const readyColumn = 1
 
-// served is RabbitMQ's consumer_capacity, from the samples of the time that rates are about.
+// served computes RabbitMQ's consumer_capacity over the rate window.
 func (r *Recorder) served(q *record, consumed, waiting bool) float64 {
 	switch {
 	case !consumed:
@@ -113,32 +113,32 @@ func (r *Recorder) served(q *record, consumed, waiting bool) float64 {
 	return q.Without(readyColumn, r.second)
 }
 
-// VHost is how a virtual host stands on this node.
+// VHost holds a virtual host's statistics on this node.
 type VHost struct {
 	Name     string
-	Lengths  stats.Figures // by stats.LengthSchema: of the queues that are led here
-	Activity stats.Figures // by stats.VHostSchema: of the clients that are connected here
-	Disk     stats.Figures // by stats.DiskSchema
+	Lengths  stats.Figures // stats.LengthSchema, for the queues that this node leads
+	Activity stats.Figures // stats.VHostSchema, for this node's clients
+	Disk     stats.Figures // uses stats.DiskSchema
 }
 
-// Add adds the figures of another node, or of another virtual host.
+// Add adds the statistics of another node or virtual host.
 func (v *VHost) Add(w *VHost) {
 	v.Lengths.Add(&w.Lengths)
 	v.Activity.Add(&w.Activity)
 	v.Disk.Add(&w.Disk)
 }
 
-// Totals are the node's figures that are about no single object.
+// Totals holds the node-wide statistics.
 type Totals struct {
 	VHosts      []VHost
-	Churn       stats.Figures // by stats.ChurnSchema
+	Churn       stats.Figures // uses stats.ChurnSchema
 	Connections int
 	Channels    int
 	Consumers   int
-	Sizes       stats.SizeTally // of the messages that clients have published
+	Sizes       stats.SizeTally // sizes of published messages
 }
 
-// Totals looks at everything anew.
+// Totals polls the queues and returns up-to-date totals.
 func (r *Recorder) Totals(ctx context.Context, ranges *stats.Ranges) (t Totals) {
 	n := r.cfg.Stats
 	r.with(ctx, func() {
@@ -160,14 +160,14 @@ func (r *Recorder) Totals(ctx context.Context, ranges *stats.Ranges) (t Totals) 
 	return t
 }
 
-// Exchange is how an exchange stands on this node.
+// Exchange holds an exchange's statistics on this node.
 type Exchange struct {
 	stats.ExchangeName
-	Sampled stats.Figures // by stats.ExchangeSchema
+	Sampled stats.Figures // uses stats.ExchangeSchema
 }
 
-// Exchanges are those that were published to through this node: of a vhost or of all (""), in
-// no order.
+// Exchanges returns the exchanges that received publishes through this node, in no particular order. An empty vhost
+// selects all virtual hosts.
 func (r *Recorder) Exchanges(ctx context.Context, vhost string, ranges *stats.Ranges) (list []Exchange) {
 	r.with(ctx, func() {
 		r.cfg.Stats.Exchanges.All(func(name stats.ExchangeName, x *stats.Exchange) {
@@ -179,13 +179,13 @@ func (r *Recorder) Exchanges(ctx context.Context, vhost string, ranges *stats.Ra
 	return list
 }
 
-// Second is the last that was sampled: what rates and samples of a single object are about.
+// Second returns the last sampled second, which is the reference time for rates and samples.
 func (r *Recorder) Second(ctx context.Context) (second int64) {
 	r.with(ctx, func() { second = r.second })
 	return second
 }
 
-// Machine is how the process stands, by NodeSchema.
+// Machine returns the process statistics, in NodeSchema order.
 func (r *Recorder) Machine(ctx context.Context, now []uint64, ranges *stats.Ranges) (f stats.Figures) {
 	f.Now = now
 	r.with(ctx, func() { f = r.machine.Figures(NodeSchema, now, r.second, ranges) })

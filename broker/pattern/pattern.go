@@ -18,14 +18,15 @@ import (
 // MaxSteps bounds the work of the backtracking matcher for one name.
 const MaxSteps = 50_000
 
-// Bounds of an expression that clients may give. Matching may look at all of it for each byte of each name, which
-// would take seconds for some thousand queues. What repetitions make of it counts: a long list of names is fine.
+// Limits on client-supplied expressions. Matching may run the whole expression for each byte of each name, which could
+// take seconds for thousands of queues. The size is measured after expanding repetitions, so a long list of names is
+// allowed.
 const (
 	maxSize  = 2000
 	maxBytes = 16 << 10
 )
 
-// TooLarge tells whether an expression is beyond the bounds.
+// TooLarge reports whether an expression exceeds the size limits.
 func TooLarge(expression string) bool {
 	if len(expression) > maxBytes {
 		return true
@@ -39,8 +40,8 @@ func TooLarge(expression string) bool {
 	return n > max(maxSize, 2*len(expression))
 }
 
-// instructions is about how many an expression compiles to, without compiling it: (a{10}){100} has 1,000. 0 is what
-// the other matcher gets, which counts its steps, and what is no expression.
+// instructions estimates an expression's compiled size: 1,000 for (a{10}){100}. It returns 0 if the expression is
+// invalid or needs the backtracking matcher, which has its own step limit.
 func instructions(expression string) int {
 	re, err := syntax.Parse(expression, syntax.Perl)
 	if err != nil {
@@ -66,7 +67,7 @@ func size(re *syntax.Regexp) int {
 // Pattern is a compiled expression. It is safe for concurrent use.
 type Pattern struct{ match func(name string) bool }
 
-// Error says what is wrong with an expression, and at which byte.
+// Error is a syntax error in an expression, with its byte offset.
 type Error struct {
 	Text string
 	At   int

@@ -85,7 +85,7 @@ func TestAMatchThatWouldTakeForEverDoesNot(t *testing.T) {
 	}
 }
 
-// TestBothEnginesAgree holds the searching engine against Go's where both know the pattern.
+// Compares the backtracking matcher with Go's regexp on patterns that both accept.
 func TestBothEnginesAgree(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 7))
 	parts := []string{"a", "b", ".", "[ab]", "[^a]", "(", ")", "|", "*", "+", "?", "{1,2}", "^", "$", `\w`, `\.`, "(?:", "*?", "a{2}", `\b`}
@@ -101,7 +101,7 @@ func TestBothEnginesAgree(t *testing.T) {
 		}
 		tree, err := parse(pattern.String())
 		if err != nil {
-			continue // more ways to write nonsense are accepted there: a**, ^*
+			continue // the parsers differ on degenerate patterns such as a** and ^*
 		}
 		tried++
 		for range 4 {
@@ -118,7 +118,7 @@ func TestBothEnginesAgree(t *testing.T) {
 
 func TestTooLarge(t *testing.T) {
 	names := strings.Repeat(`orders\.created|`, 400)
-	for _, expression := range []string{"", "^amq\\.", "^[a-z]{1,100}\\.[a-z]{1,100}$", strings.Repeat("a", 1024), "^(" + names + "last)$", `\pL+`, "^(?!a)", "(", "(a{100}){100}"} { // the last three are not for Go's engine
+	for _, expression := range []string{"", "^amq\\.", "^[a-z]{1,100}\\.[a-z]{1,100}$", strings.Repeat("a", 1024), "^(" + names + "last)$", `\pL+`, "^(?!a)", "(", "(a{100}){100}"} { // Go's regexp does not support the last three
 		if TooLarge(expression) {
 			t.Errorf("%.50q is too large: %d", expression, instructions(expression))
 		}

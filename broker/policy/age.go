@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// longest is what an age means that is longer: nobody will live to see it.
+// longest caps ages at about 100 years.
 const longest = 100 * 366 * 24 * time.Hour
 
 var units = map[byte]time.Duration{
@@ -13,8 +13,7 @@ var units = map[byte]time.Duration{
 	'h': time.Hour, 'm': time.Minute, 's': time.Second,
 }
 
-// Age reads an age as RabbitMQ's streams have it: a number above 0 and one of the units
-// Y, M, D, h, m and s.
+// Age parses a stream's max-age: a positive number followed by Y, M, D, h, m or s.
 func Age(text string) (age time.Duration, ok bool) {
 	end := 0
 	for end < len(text) && text[end] >= '0' && text[end] <= '9' {

@@ -14,8 +14,7 @@ import (
 // MaxPatternBytes bounds a pattern, as in RabbitMQ.
 const MaxPatternBytes = 1024
 
-// Check refuses a policy, or an operator policy, that RabbitMQ refuses; the
-// error's text is the one that its API and its tools show.
+// Check validates a policy or operator policy as RabbitMQ does, with the same error texts.
 func Check(p *Policy, operator bool) error {
 	var faults []string
 	for _, fault := range [...]string{checkDefinition(p.Definition, operator), checkApplyTo(p.ApplyTo), checkPattern(p.Pattern)} {
@@ -43,7 +42,7 @@ func CheckLevel(p *Policy, cluster uint64) error {
 	return nil
 }
 
-// fault is an error whose text is RabbitMQ's, capitals and line ends included.
+// fault is an error with RabbitMQ's exact text, including capitalization and newlines.
 type fault string
 
 func (f fault) Error() string { return string(f) }
@@ -68,7 +67,7 @@ func checkApplyTo(a ApplyTo) string {
 		" 'quorum_queues', 'streams', 'exchanges', or 'all'", a)
 }
 
-// checkDefinition looks at the values first, then for keys that nobody knows.
+// checkDefinition reports invalid values first, then unknown keys.
 func checkDefinition(definition map[string]any, operator bool) string {
 	if len(definition) == 0 {
 		return "no policy provided"
@@ -96,7 +95,7 @@ func checkDefinition(definition map[string]any, operator bool) string {
 	return ""
 }
 
-// checkRetry holds the keys of delayed retries against each other.
+// checkRetry checks that the delayed-retry keys are consistent.
 func checkRetry(definition map[string]any) string {
 	kind, typed := definition["delayed-retry-type"].(string)
 	least, hasLeast := whole(definition["delayed-retry-min"])

@@ -5,15 +5,16 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// key is one that a definition may have.
+// key describes a valid key in a policy definition.
 type key struct {
-	operator bool   // operator policies may have it, too
+	operator bool   // also allowed in operator policies
 	level    uint64 // the cluster level that introduces it, if not the first
-	// noClassic, noQuorum, noStream: a policy with it is not for queues of that type, as in RabbitMQ: a limit of
-	// deliveries for all queues must not drop what classic ones got back. Their arguments may say the same. Only
-	// target-group-size is for them, too: they are replicated.
+	// noClassic, noQuorum and noStream mean that a policy with this key does not apply to that queue type, as in
+	// RabbitMQ. For example, a delivery limit for all queues must not drop requeued messages from classic queues. A
+	// queue argument can still set the value. As an exception, target-group-size applies to classic queues, because
+	// Warren replicates them.
 	noClassic, noQuorum, noStream bool
-	check                         func(any) string // a fault in RabbitMQ's words, "" when there is none
+	check                         func(any) string // returns RabbitMQ's error text, or "" if the value is valid
 }
 
 func (k key) can(kind Kind) bool {
@@ -29,8 +30,8 @@ func (k key) can(kind Kind) bool {
 	}
 }
 
-// keys are those of RabbitMQ's policies. Some mean nothing to Warren and are
-// accepted, because definitions of a cluster that is moved have them.
+// keys lists RabbitMQ's policy keys. Some have no effect in Warren, but are accepted so that definitions can be
+// migrated.
 var keys = map[string]key{
 	"alternate-exchange":            {check: text("alternate exchange name")},
 	"consumer-disconnected-timeout": {check: notNegative("consumer disconnected timeout")},
@@ -82,7 +83,7 @@ var keys = map[string]key{
 	"ha-promote-on-failure":  {noQuorum: true, noStream: true},
 }
 
-// Settings that are numbers have 63 bits, whatever JSON can say.
+// maxNumber is the largest numeric setting, although JSON allows larger numbers.
 const maxNumber = 1<<63 - 1
 
 func notValid(v any, what string) string { return Term(v) + " is not a valid " + what }

@@ -17,8 +17,8 @@ type compiled struct {
 	pattern *pattern.Pattern
 }
 
-// NewSet makes a Set of policies in any order. One whose pattern is no regular
-// expression, which Check refuses, matches nothing.
+// NewSet builds a Set from policies in any order. A policy with an invalid pattern, which Check rejects, matches
+// nothing.
 func NewSet(policies []*Policy) Set { return NewSetAt(level.Known, policies) }
 
 // NewSetAt is NewSet with the pattern rules of a cluster level.
@@ -42,8 +42,8 @@ func compileAt(cluster uint64, expression string) (*pattern.Pattern, error) {
 	return pattern.Compile(expression)
 }
 
-// Match returns the policy that is in force for what has that kind and name, nil
-// when there is none: the one with the highest priority, the first by name of equals.
+// Match returns the effective policy for a queue or exchange, or nil. The highest priority wins, and ties go to the
+// first by name.
 func (s Set) Match(k Kind, name string) *Policy {
 	for _, c := range s.ranked {
 		if c.policy.appliesTo(k) && c.pattern.Match(name) {
@@ -53,11 +53,11 @@ func (s Set) Match(k Kind, name string) *Policy {
 	return nil
 }
 
-// Match is Set's for a single question.
+// Match is Set.Match for a single lookup.
 func Match(policies []*Policy, k Kind, name string) *Policy { return NewSet(policies).Match(k, name) }
 
-// appliesTo says whether p is for things of that kind. As in RabbitMQ a policy for
-// queues is not for those whose type cannot have one of its keys.
+// appliesTo reports whether p applies to resources of kind k. As in RabbitMQ, a policy does not apply to a queue type
+// that lacks support for one of its keys.
 func (p *Policy) appliesTo(k Kind) bool {
 	switch p.ApplyTo {
 	case All, "":
@@ -80,7 +80,7 @@ func (p *Policy) appliesTo(k Kind) bool {
 	return true
 }
 
-// kindApplyTo is what names one type of queue alone.
+// kindApplyTo maps each queue type to the apply-to value that selects only that type.
 var kindApplyTo = map[Kind]ApplyTo{ClassicQueue: ClassicQueues, QuorumQueue: QuorumQueues, Stream: Streams}
 
 // KindOf is the kind of a queue with these arguments.

@@ -46,7 +46,7 @@ func TestMatch(t *testing.T) {
 	}
 }
 
-// TestTheOrderOfPoliciesMeansNothing: every node must find the same one.
+// Every node must select the same policy.
 func TestTheOrderOfPoliciesMeansNothing(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 500 {

@@ -9,7 +9,7 @@
 //   - Validation errors use RabbitMQ's texts.
 package policy
 
-// ApplyTo says what a policy is for.
+// ApplyTo selects the kinds of resource that a policy applies to.
 type ApplyTo string
 
 const (
@@ -18,20 +18,20 @@ const (
 	QuorumQueues  ApplyTo = "quorum_queues"
 	Streams       ApplyTo = "streams"
 	Exchanges     ApplyTo = "exchanges"
-	All           ApplyTo = "all" // also what "" means
+	All           ApplyTo = "all" // the default for ""
 )
 
-// Policy is a policy, or an operator policy, of one vhost. It is not changed once it is made.
+// Policy is a policy or operator policy in one vhost. It is immutable.
 type Policy struct {
 	Name     string
-	Pattern  string // a regular expression, which is looked for anywhere in the name
+	Pattern  string // a regular expression that may match anywhere in the name
 	ApplyTo  ApplyTo
 	Priority int64
 	// Definition has JSON's values: string, int64, float64, bool, nil, []any, map[string]any.
 	Definition map[string]any
 }
 
-// Kind is what a policy may be for.
+// Kind is a kind of resource that a policy can apply to.
 type Kind uint8
 
 const (

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Source says where what is in force comes from.
+// Source is the origin of an effective setting.
 type Source string
 
 const (
@@ -15,20 +15,19 @@ const (
 	Default        Source = "default"
 )
 
-// sourced is a value and where it comes from. The zero value is none.
+// sourced is a value and its origin. The zero value means unset.
 type sourced struct {
 	value  any
 	source Source
 }
 
-// rule says which of two values holds; both are there.
+// rule chooses between two values that are both set.
 type rule func(a, b sourced) sourced
 
 func first(a, _ sourced) sourced  { return a }
 func second(_, b sourced) sourced { return b }
 
-// lower and higher take the first of equals. What is no number, which Check and
-// declare refuse, loses.
+// lower and higher return a on a tie. A non-numeric value, which validation rejects anyway, loses.
 func lower(a, b sourced) sourced {
 	x, ok := whole(a.value)
 	y, also := whole(b.value)
@@ -47,8 +46,7 @@ func higher(a, b sourced) sourced {
 	return a
 }
 
-// careful is the rule of delivery limits: a negative one is none, and any limit
-// is safer than none.
+// careful picks the stricter delivery limit. A negative limit means unlimited.
 func careful(a, b sourced) sourced {
 	x, _ := whole(a.value)
 	y, _ := whole(b.value)
@@ -58,8 +56,8 @@ func careful(a, b sourced) sourced {
 	return lower(a, b)
 }
 
-// merges says how a policy, the first, and an operator policy meet; what is not
-// listed is the operator's (K2).
+// merges holds the rules that combine a policy (a) with an operator policy (b). For other keys, the operator policy
+// wins (compatibility row K2).
 var merges = map[string]rule{
 	"message-ttl":          lower,
 	"expires":              lower,
@@ -73,13 +71,13 @@ var merges = map[string]rule{
 	"delayed-retry-min":    higher,
 }
 
-// origin is all that a thing's settings come from.
+// origin holds all sources of a resource's settings.
 type origin struct {
 	args           map[string]any
 	user, operator *Policy
 }
 
-// policy is what the two policies say of a key.
+// policy returns the merged value of key from both policies.
 func (o origin) policy(key string) sourced {
 	user, ok := definition(o.user)[key]
 	operator, also := definition(o.operator)[key]
@@ -98,8 +96,7 @@ func (o origin) policy(key string) sourced {
 	return sourced{}
 }
 
-// value is what is in force: resolve is asked when an argument, the first, and a
-// policy both say something.
+// value returns the effective value. If both the argument and a policy set it, resolve(argument, policy) decides.
 func (o origin) value(key, argument string, resolve rule) sourced {
 	of := o.policy(key)
 	arg, ok := o.args[argument]
@@ -132,7 +129,7 @@ func Effective(user, operator *Policy) map[string]any {
 	return merged
 }
 
-// keysOf are the keys of both policies.
+// keysOf returns the keys of both policies.
 func keysOf(user, operator *Policy) map[string]struct{} {
 	all := make(map[string]struct{})
 	for _, p := range [...]*Policy{user, operator} {
@@ -143,14 +140,14 @@ func keysOf(user, operator *Policy) map[string]struct{} {
 	return all
 }
 
-// Effect is one setting that is in force.
+// Effect is one effective setting.
 type Effect struct {
-	Key    string // as policies name it
+	Key    string // the policy key
 	Value  any
 	Source Source
 }
 
-// Explain says for each setting of a queue that is in force where it comes from, by key.
+// Explain lists a queue's effective settings and their sources, sorted by key.
 func Explain(args map[string]any, user, operator *Policy) []Effect {
 	o := origin{args, user, operator}
 	resolves := resolvesFor(KindOf(args))

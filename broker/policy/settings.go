@@ -7,18 +7,17 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// In queues declared as quorum queues without x-max-priority: the highest priority, and that of
-// a message without one.
+// The maximum and default priorities of a quorum queue without x-max-priority.
 const (
 	quorumPriority        = 31
 	quorumDefaultPriority = 4
 )
 
-// DefaultDeliveryLimit is that of queues declared as quorum queues; others have none.
+// DefaultDeliveryLimit is the default for quorum queues. Other queue types have no default limit.
 const DefaultDeliveryLimit = 20
 
-// resolves says how an argument, the first, and a policy meet (K3); what is not
-// listed only arguments can set.
+// resolves holds the rules that combine an argument (a) with a policy (b); see compatibility row K3. Keys that are not
+// listed can be set only by arguments.
 var resolves = map[string]rule{
 	"message-ttl":             lower,
 	"expires":                 lower,
@@ -37,7 +36,7 @@ var resolves = map[string]rule{
 	TargetGroupSize:           first,
 }
 
-// TargetGroupSize is the key of how many replicas a queue shall have at least.
+// TargetGroupSize is the policy key for a queue's minimum number of replicas.
 const TargetGroupSize = "target-group-size"
 
 func resolvesFor(k Kind) map[string]rule {
@@ -53,7 +52,7 @@ func resolvesFor(k Kind) map[string]rule {
 	return quorum
 }
 
-// ofStreams is how they meet for streams, where the policy holds, as in RabbitMQ.
+// ofStreams replaces resolves for streams, where the policy wins, as in RabbitMQ.
 var ofStreams = map[string]rule{
 	"max-length-bytes":              second,
 	"max-age":                       second,
@@ -64,8 +63,8 @@ var ofStreams = map[string]rule{
 	"queue-leader-locator":          first,
 }
 
-// Settings is what is in force for a queue: base, which has its vhost and name,
-// with what its arguments, its policy and its operator policy say.
+// Settings returns a queue's effective settings, from its arguments, policy and operator policy. base supplies the
+// vhost and name.
 func Settings(base queue.Settings, args map[string]any, user, operator *Policy) queue.Settings {
 	s, kind, o := base, KindOf(args), origin{args, user, operator}
 	value := func(key string) sourced { return o.value(key, "x-"+key, resolves[key]) }
@@ -84,7 +83,7 @@ func Settings(base queue.Settings, args map[string]any, user, operator *Policy) 
 	s.Overflow = overflow(o.value("overflow", "x-overflow", resolvesFor(kind)["overflow"]))
 	if s.DeadLetterExchange, s.DeadLetters = value("dead-letter-exchange").value.(string); s.DeadLetters {
 		s.DeadLetterKey, s.HasDeadLetterKey = value("dead-letter-routing-key").value.(string)
-		// A queue that drops its head has to have room, so it cannot keep them: as in RabbitMQ.
+		// As in RabbitMQ, a drop-head queue must be able to free space, so its dead letters cannot wait.
 		s.DeadLettersWait = value("dead-letter-strategy").value == "at-least-once" && s.Overflow != queue.DropHead
 	}
 	s.Retry, s.RetryMin, s.RetryMax = retry(value("delayed-retry-type"), value("delayed-retry-min"), value("delayed-retry-max"))
@@ -114,7 +113,7 @@ func streamSettings(s queue.Settings, o origin) queue.Settings {
 	return s
 }
 
-// limit is none when there is no number, or a negative one.
+// limit converts v to a Limit, which is unset if v is negative or not a number.
 func limit(v sourced) queue.Limit {
 	n, ok := whole(v.value)
 	if !ok || n < 0 {
@@ -123,8 +122,7 @@ func limit(v sourced) queue.Limit {
 	return queue.Limit{Set: true, N: n}
 }
 
-// deliveryLimit gives a queue that was declared as a quorum queue the limit that
-// RabbitMQ gives it when nobody says anything of use.
+// deliveryLimit applies RabbitMQ's default limit to a quorum queue that has no valid value.
 func deliveryLimit(v sourced, k Kind) sourced {
 	if _, ok := whole(v.value); ok || k != QuorumQueue {
 		return v
@@ -148,7 +146,7 @@ func counting(v any) queue.Counting {
 	}
 }
 
-// retry is none unless both a type and a minimum say something of use, as in RabbitMQ.
+// retry returns the delayed-retry settings. As in RabbitMQ, both a valid type and a valid minimum are required.
 func retry(kind, least, most sourced) (r queue.Retry, from, to queue.Limit) {
 	switch kind.value {
 	case "all":
@@ -178,20 +176,19 @@ func overflow(v sourced) queue.Overflow {
 	}
 }
 
-// Locator is the x-queue-leader-locator that is in force for a new queue, "" when
-// nobody says anything.
+// Locator returns the effective x-queue-leader-locator for a new queue, or "" if it is unset.
 func Locator(args map[string]any, user, operator *Policy) string {
 	v, _ := origin{args, user, operator}.value("queue-leader-locator", "x-queue-leader-locator", first).value.(string)
 	return v
 }
 
-// TargetSize is how many replicas policies want of a queue at least; 0: they say nothing.
+// TargetSize returns the minimum number of replicas that the policies request, or 0 if it is unset.
 func TargetSize(user, operator *Policy) int {
 	n, _ := whole(origin{user: user, operator: operator}.policy(TargetGroupSize).value)
 	return int(max(n, 0))
 }
 
-// InitialSize is how many replicas a new queue is to have; 0: nobody says anything.
+// InitialSize returns the number of replicas requested for a new queue, or 0 if it is unset.
 func InitialSize(args map[string]any, user, operator *Policy) int {
 	size, _ := whole(args["x-quorum-initial-group-size"])
 	if KindOf(args) == Stream {
@@ -200,8 +197,7 @@ func InitialSize(args map[string]any, user, operator *Policy) int {
 	return int(max(size, 0, int64(TargetSize(user, operator))))
 }
 
-// Alternate is the alternate exchange that is in force for an exchange; its own
-// argument comes before its policy.
+// Alternate returns an exchange's effective alternate exchange. The argument takes precedence over the policy.
 func Alternate(args map[string]any, user, operator *Policy) (name string, ok bool) {
 	name, ok = origin{args, user, operator}.value("alternate-exchange", "alternate-exchange", first).value.(string)
 	return name, ok

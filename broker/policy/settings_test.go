@@ -142,7 +142,7 @@ func TestAlternate(t *testing.T) {
 	}
 }
 
-// TestNobodyLiftsALimit: whatever is said in addition, a number that limits a queue only falls.
+// Adding an argument or a policy can only lower a queue's limits.
 func TestNobodyLiftsALimit(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	names := []string{"message-ttl", "expires", "max-length", "max-length-bytes", "delivery-limit"}

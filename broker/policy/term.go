@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 )
 
-// Integer takes the integers of every width.
+// Integer converts an integer of any width to int64.
 func Integer(v any) (int64, bool) {
 	switch v := v.(type) {
 	case int8:
@@ -33,8 +33,7 @@ func Integer(v any) (int64, bool) {
 	return 0, false
 }
 
-// whole is Integer that takes what encoding/json makes of an integer, too: a
-// definition's numbers come from JSON, an argument's from a field table.
+// whole is like Integer, but also accepts an integral float64, because policy definitions are decoded from JSON.
 func whole(v any) (int64, bool) {
 	if f, ok := v.(float64); ok && f == math.Trunc(f) && math.Abs(f) < 1<<53 {
 		return int64(f), true
@@ -42,7 +41,7 @@ func whole(v any) (int64, bool) {
 	return Integer(v)
 }
 
-// Term writes a value of JSON as Erlang's ~tp does.
+// Term formats a JSON value like Erlang's ~tp.
 func Term(v any) string {
 	if n, ok := whole(v); ok {
 		return strconv.FormatInt(n, 10)
@@ -72,7 +71,7 @@ func Term(v any) string {
 	return fmt.Sprint(v)
 }
 
-// BinaryTerm writes a text as Erlang shows a binary.
+// BinaryTerm formats s as an Erlang binary.
 func BinaryTerm(s string) string {
 	printable := utf8.ValidString(s) && strings.IndexFunc(s, func(r rune) bool { return r < ' ' || r == 0x7f }) < 0
 	switch {
@@ -91,7 +90,7 @@ func BinaryTerm(s string) string {
 	}
 }
 
-// Atom writes a name as Erlang shows an atom.
+// Atom formats s as an Erlang atom.
 func Atom(s string) string {
 	const letters = "abcdefghijklmnopqrstuvwxyz0123456789_@ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 	if s != "" && s[0] >= 'a' && s[0] <= 'z' && strings.Trim(s, letters) == "" {

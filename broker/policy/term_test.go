@@ -2,7 +2,7 @@ package policy
 
 import "testing"
 
-// What Erlang's shell answers to io:format("~tp", [X]).
+// The expected values are the output of io:format("~tp", [X]) in Erlang.
 func TestValuesAreWrittenAsErlangDoes(t *testing.T) {
 	for _, c := range []struct{ got, want string }{
 		{Term("a"), `<<"a">>`},

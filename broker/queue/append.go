@@ -2,10 +2,10 @@ package queue
 
 import "time"
 
-// moment is when and where an entry is applied.
+// moment is the context in which an entry is applied: its log position, time and level.
 type moment struct {
-	index uint64 // of the entry
-	term  uint64 // of the entry
+	index uint64
+	term  uint64
 	at    int64  // when it was appended, Unix nanoseconds
 	apply uint64 // State.applies
 
@@ -62,7 +62,7 @@ func (q *Queue) appendRun(m moment, l *load, i, j uint32, bytes uint64) {
 	q.extend(r, q.extra(l, i, j).withOwner(l.owners.get(i), r.first))
 }
 
-// extra is what the queue must remember of single messages.
+// extra returns the per-message attributes that the queue must keep for messages [i, j) of a section, or nil.
 func (q *Queue) extra(l *load, i, j uint32) *extra {
 	timed := l.section.Timed
 	ranked := l.section.Ranked && (q.settings.MaxPriority > 0 || q.unconfigured())
@@ -87,17 +87,17 @@ func (q *Queue) extra(l *load, i, j uint32) *extra {
 	return &extra{base: q.next - uint64(j-i), details: d}
 }
 
-// unconfigured says whether the queue was made by a message, before its settings were known.
+// unconfigured reports whether a publish created the queue and its settings have not arrived yet.
 func (q *Queue) unconfigured() bool { return q.settings == Settings{} }
 
-// exceeded says whether so much more is too much, when what consumers hold does not count.
+// exceeded reports whether adding more would exceed the limit. Unacknowledged messages (held) do not count.
 func (l Limit) exceeded(have, held, more uint64) bool {
 	n, ok := l.get()
 	ready := have - min(held, have)
 	return ok && (ready > n || more > n-ready)
 }
 
-// waiting are the dead letters that count against a queue's limits.
+// waiting measures the pending dead letters that count toward a queue's limits.
 type waiting struct{ messages, bytes uint64 }
 
 const (
@@ -110,11 +110,9 @@ const (
 	deadLetterBytesFloor = 64 << 20
 )
 
-// beyond is what counts for a letter that was passed on so many times: it finds room until
-// there are as many times more of them than a publisher does. So queues that dead-letter into
-// each other do not wait for each other: what fills such a step was passed on as often, and
-// has one more before it. And what goes through many queues does not gather without end
-// before the last.
+// beyond reduces w for a message that has been dead-lettered hops times: each hop raises the allowance for pending dead
+// letters by one limit. This keeps queues that dead-letter into each other from deadlocking, because the messages that
+// fill one allowance get a larger one on their next hop. It still bounds the backlog in a long chain of queues.
 func (w waiting) beyond(s *Settings, hops uint8) waiting {
 	messages, _ := s.MaxLength.get()
 	bytes, _ := s.MaxLengthBytes.get()
@@ -123,7 +121,7 @@ func (w waiting) beyond(s *Settings, hops uint8) waiting {
 	return w
 }
 
-// waiting are a queue's dead letters once the first of them has been pending for too long.
+// waiting returns the queue's pending dead letters, or zero until the oldest has been pending for deadLetterGrace.
 func (q *Queue) waiting(m moment) waiting {
 	if q.dead.messages == 0 || m.at-q.dead.chunks[0].extra(0).death.at < deadLetterGrace {
 		return waiting{}
@@ -131,15 +129,14 @@ func (q *Queue) waiting(m moment) waiting {
 	return waiting{q.dead.messages, q.deadBytes}
 }
 
-// fit says whether the limits allow a number of further messages and their bytes, once those
-// are in the queue that were taken already.
+// fit reports whether the limits allow the given messages and bytes, in addition to those already accepted (taken).
 func (q *Queue) fit(w waiting, taken, takenBytes, messages, bytes uint64) bool {
 	s := &q.settings
 	if q.restored.rejectsPublishes() {
 		return false
 	}
 	if s.Stream {
-		return true // its limits are the leader's to keep
+		return true // the leader enforces a stream's limits
 	}
 	if s.Overflow == DropHead {
 		return !s.MaxLength.reached(w.messages, deadLettersFloor) && !s.MaxLengthBytes.reached(w.bytes, deadLetterBytesFloor)
@@ -151,13 +148,13 @@ func (q *Queue) fit(w waiting, taken, takenBytes, messages, bytes uint64) bool {
 		!s.MaxLengthBytes.exceeded(q.bytes+w.bytes+takenBytes, q.heldBytes, bytes)
 }
 
-// reached says whether what there is comes up to both the limit, if it is set, and the floor.
+// reached reports whether the limit is set and have has reached both the limit and floor.
 func (l Limit) reached(have, floor uint64) bool {
 	n, ok := l.get()
 	return ok && have >= max(n, floor)
 }
 
-// fits is fit for one message of a section.
+// fits reports whether the limits allow message i of a section.
 func (q *Queue) fits(m moment, l *load, i uint32, taken, takenBytes uint64) bool {
 	if m.refusesMoved && l.isMoved(i) {
 		return false
@@ -194,9 +191,9 @@ func (q *Queue) publishEach(m moment, l *load, out *outcome) {
 	}
 }
 
-// refuse does not take a message, and buries it where it is to be dead-lettered. Of those that
-// are, only what another queue passes on is told to be safe: that queue would else send it
-// again, to be buried once more. Letters that wait for too long let no more be buried.
+// refuse rejects a message, and dead-letters it under reject-publish-dlx unless overdue dead letters fill the queue. It
+// returns true (confirm) only for a dead-lettered message that came from another queue, because that queue would
+// otherwise resend it and create a duplicate dead letter.
 func (q *Queue) refuse(m moment, l *load, i uint32) (safe bool) {
 	s, w, size := &q.settings, q.waiting(m), l.sizes.get(i)
 	if s.Overflow != RejectPublishDLX || !s.DeadLetters ||
@@ -207,8 +204,8 @@ func (q *Queue) refuse(m moment, l *load, i uint32) (safe bool) {
 	return l.passed.get(i) != 0
 }
 
-// load is what the messages of a section bring along. It is read from the batch when a queue
-// first asks for it; its columns are not to be changed, for several queues may keep them.
+// load holds the per-message attributes of a section, decoded from the batch on first use. Its columns must not be
+// modified, because several queues may share them.
 type load struct {
 	batch   []byte
 	section *Section
@@ -221,7 +218,7 @@ type load struct {
 	priorities column[uint16]
 	sizes      column[uint32]
 	dues       column[uint64] // of dueTag
-	passed     column[uint8]  // on by queues: how often
+	passed     column[uint8]  // hop counts of messages that other queues forwarded
 	stamps     []*Stamp       // nil unless the section is stamped
 	arrivals   []arrival      // nil until readArrivals
 }
@@ -254,7 +251,7 @@ func (l *load) read() *load {
 			break
 		}
 		m, err := p.message(l.section.First + i)
-		if err != nil { // no leader proposes such a batch, see Verify; nobody will ever read the message
+		if err != nil { // Verify keeps such batches out of the log, and the message could never be delivered
 			continue
 		}
 		ttls[i] = uint64(m.TTL + 1) // NoTTL is 0
@@ -267,7 +264,7 @@ func (l *load) read() *load {
 			dues[i] = uint64(m.Extensions.dueTag())
 		}
 		if m.flags&hasPassed != 0 {
-			passed[i] = max(m.Hops, 1) // one that was delayed is not counted
+			passed[i] = max(m.Hops, 1) // a delayed message has no hop count
 		}
 	}
 	l.ttls, l.priorities, l.sizes = newColumn(ttls), newColumn(priorities), newColumn(sizes)

@@ -6,8 +6,8 @@ import (
 	"fmt"
 )
 
-// A batch is the payload of a log entry. All fixed-width numbers are little-endian;
-// uv is a minimal unsigned varint. Every batch opens with two bytes:
+// A batch is the payload of a log entry. All fixed-width numbers are little-endian; uv is a minimal unsigned varint.
+// Every batch starts with two bytes:
 //
 //	version u8 = 1 | kind u8
 //
@@ -35,7 +35,7 @@ const (
 	kindMixed   = 3
 
 	publishHead  = 2 + 8 + 8 + 8
-	sectionBytes = 4 + 4 + 8 + 1 // without its ids
+	sectionBytes = 4 + 4 + 8 + 1 // excluding the queue IDs
 
 	hasTTL        = 1
 	hasPriority   = 2
@@ -68,20 +68,20 @@ func sectionFlagsOf(messageFlags byte, stamped, checked bool, e Extensions) byte
 	return flags
 }
 
-// MaxBatchBytes bounds a batch, for its offsets have 32 bits. Builder's callers
-// seal far earlier; what a single message may weigh is theirs to limit.
+// MaxBatchBytes is the largest batch that 32-bit offsets allow. Callers of Builder seal batches much earlier, and must
+// limit the size of a single message themselves.
 const MaxBatchBytes = 1 << 31
 
 var (
-	// ErrMalformed is a batch or snapshot that no version of this package wrote.
+	// ErrMalformed means that a batch or snapshot is not validly encoded.
 	ErrMalformed = errors.New("queue: malformed encoding")
-	// ErrVersion is a batch or snapshot that a newer version of this package wrote.
+	// ErrVersion means that a batch or snapshot was written by a newer version of this package.
 	ErrVersion = errors.New("queue: data was written by a newer version")
 )
 
 func malformed(what string) error { return fmt.Errorf("%w: %s", ErrMalformed, what) }
 
-// kindOf checks the two bytes that open every batch.
+// kindOf validates the two-byte batch header and returns the batch kind.
 func kindOf(batch []byte) (byte, error) {
 	switch {
 	case len(batch) < 2:
@@ -94,13 +94,12 @@ func kindOf(batch []byte) (byte, error) {
 	return batch[1], nil
 }
 
-// reader takes values off the front of b. After a value that is not all there,
-// bad is set and everything reads as zero; callers check it once at the end,
-// and before they allocate for a count.
+// reader decodes values from the front of b. A truncated value sets bad, and all later reads return zero. Callers check
+// bad at the end, and before they allocate memory for a decoded count.
 type reader struct {
 	b     []byte
 	bad   bool
-	vhost string // of the settings read last
+	vhost string // the last virtual host name read, reused to save allocations
 }
 
 func (r *reader) fail() { r.b, r.bad = nil, true }
@@ -155,7 +154,7 @@ func (r *reader) u64() uint64 {
 	return v
 }
 
-// uvarint refuses a value that could be written shorter: one value, one encoding.
+// uvarint reads an unsigned varint. It rejects non-minimal forms, so that each value has one encoding.
 func (r *reader) uvarint() uint64 {
 	v, n := binary.Uvarint(r.b)
 	if n <= 0 || (n > 1 && r.b[n-1] == 0) {
@@ -166,13 +165,13 @@ func (r *reader) uvarint() uint64 {
 	return v
 }
 
-// varint is a signed one, zigzag.
+// varint reads a zigzag-encoded signed varint.
 func (r *reader) varint() int64 {
 	u := r.uvarint()
 	return int64(u>>1) ^ -int64(u&1)
 }
 
-// uvarint32 is a uvarint that must fit 32 bits.
+// uvarint32 reads a uvarint that must fit in 32 bits.
 func (r *reader) uvarint32() uint32 {
 	v := r.uvarint()
 	if v > 1<<32-1 {
@@ -182,7 +181,7 @@ func (r *reader) uvarint32() uint32 {
 	return uint32(v)
 }
 
-// count32 is a u32 count of things that take at least size bytes each.
+// count32 reads a u32 element count and checks that the input has at least size bytes left per element.
 func (r *reader) count32(size int) int {
 	n := r.u32()
 	if uint64(n)*uint64(size) > uint64(len(r.b)) {
@@ -192,7 +191,7 @@ func (r *reader) count32(size int) int {
 	return int(n)
 }
 
-// boolean is one byte, 0 or 1.
+// boolean reads one byte, which must be 0 or 1.
 func (r *reader) boolean() bool {
 	v := r.u8()
 	if v > 1 {

@@ -47,7 +47,7 @@ func equalMessages(a, b *Message) bool {
 		bytes.Equal(a.Properties, b.Properties) && bytes.Equal(a.Body, b.Body)
 }
 
-// TestABatchGivesBackWhatWasAdded reuses one Builder for batches of any shape.
+// One Builder is reused for several random batches.
 func TestABatchGivesBackWhatWasAdded(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var b Builder
@@ -93,7 +93,7 @@ func checkBatch(t *rapid.T, b *Builder, batch []byte, messages []Message, sets [
 		t.Fatalf("session %v, number %d; want %v, %d", p.Session, p.Seq, session, seq)
 	}
 	seen := make([]bool, len(messages))
-	latest := map[ID]int{} // arrival of the queue's message before
+	latest := map[ID]int{} // arrival index of each queue's previous message
 	for _, s := range p.Sections {
 		for o := s.First; o < s.First+s.Count; o++ {
 			arrival := b.Arrival(o)
@@ -178,7 +178,7 @@ func TestSectionsTellTTLAndPriority(t *testing.T) {
 	}
 }
 
-// TestASmallBatchLeavesTheLargeBuffer: the log caches batches, and must not cache their room.
+// The log caches batches, so a small batch must not keep a large buffer alive.
 func TestASmallBatchLeavesTheLargeBuffer(t *testing.T) {
 	var b Builder
 	for range 3 {

@@ -9,7 +9,7 @@ import (
 
 var one = []ID{1}
 
-// backlog is a queue of n messages in batches of a hundred, or what size says.
+// backlog returns a state with one queue of n messages, published in batches of the given size.
 func backlog(t testing.TB, n, size int) *State {
 	t.Helper()
 	s := NewState()
@@ -99,7 +99,7 @@ func BenchmarkPublishOf100Messages(b *testing.B) {
 	})
 }
 
-// BenchmarkSettle reports the time for each message of a backlog of a million.
+// BenchmarkSettle reports the time per message to settle a backlog of one million.
 func BenchmarkSettle(b *testing.B) {
 	const n = 1_000_000
 	for _, c := range []struct {
@@ -194,7 +194,7 @@ func heap() uint64 {
 	return m.HeapAlloc
 }
 
-// TestABacklogCostsLittleMemory: the aim is a few bytes a message.
+// A backlog should take only a few bytes per message.
 func TestABacklogCostsLittleMemory(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -225,7 +225,7 @@ func TestABacklogCostsLittleMemory(t *testing.T) {
 	}
 }
 
-// BenchmarkPublishOf100WithTraits applies batches whose messages bring something along, or meet a limit.
+// BenchmarkPublishOf100WithTraits applies batches with per-message attributes, such as a TTL, or to queues with limits.
 func BenchmarkPublishOf100WithTraits(b *testing.B) {
 	for _, c := range []struct {
 		name     string
@@ -265,8 +265,7 @@ func BenchmarkPublishOf100WithTraits(b *testing.B) {
 	}
 }
 
-// BenchmarkDeath reports the time for each message of a backlog of a million, from its
-// rejection to the end of its dead letter.
+// BenchmarkDeath reports the time per message to reject a backlog of one million and complete its dead-lettering.
 func BenchmarkDeath(b *testing.B) {
 	const n = 1_000_000
 	for _, size := range []uint64{1, 100} {

@@ -6,43 +6,42 @@ import (
 	"slices"
 )
 
-// Builder gathers messages of one session into a publish batch. Its zero value is ready.
+// Builder collects the messages of one session into a publish batch. The zero value is ready to use.
 //
-// Messages are written once, in the order of arrival; sections and ordinals are
-// worked out beside them and written at Seal. A message joins an earlier section with
-// the same queues only if no later section shares a queue with it: ordinals follow the
-// sections, so it would else overtake a message that arrived before it.
+// Messages are written once, in arrival order. Sections and ordinals are tracked separately and written by Seal. A
+// message joins an earlier section with the same queues only if no later section shares a queue with it. Ordinals are
+// assigned section by section, so it would otherwise overtake an earlier message.
 type Builder struct {
 	buf      []byte // head and messages
-	ids      []ID   // queues of all sections, one after the other
+	ids      []ID   // the queue IDs of all sections, concatenated
 	sections []draft
-	placed   []place       // by arrival
+	placed   []place       // in arrival order
 	latest   map[ID]uint32 // the last section that holds the queue; filled once there are two sections
-	arrivals []uint32      // of the batch sealed last, by ordinal
-	expect   int           // bytes to begin the next buffer with
+	arrivals []uint32      // arrival index by ordinal, for the last sealed batch
+	expect   int           // initial capacity of the next buffer
 }
 
 // draft is a section under construction; its queues are ids[from:to], as the caller gave them.
 type draft struct {
 	from, to int
 	count    uint32
-	next     uint32 // at Seal: the ordinal to give next
+	next     uint32 // the next ordinal that Seal assigns
 	bytes    uint64
 	flags    byte
 }
 
-// place is where a message lies and which section it joined.
+// place records a message's offset and section.
 type place struct{ offset, section uint32 }
 
 const (
 	firstBufferBytes = 4 << 10
 	keptBufferBytes  = 512 << 10 // a larger buffer is not kept for the next batch
-	keptQueues       = 4 << 10   // nor is a larger index
+	keptQueues       = 4 << 10   // a larger queue index is not kept for the next batch
 	messageOverhead  = 1 + 10 + 1 + 1 + 4*5
 )
 
-// Add copies m into the batch for the queues to: at least one, in any order, none twice.
-// It takes over neither. It panics if the batch would exceed MaxBatchBytes or if m fails Validate.
+// Add copies m into the batch, addressed to the given queues: at least one, in any order, without duplicates. It
+// retains neither argument. It panics if the batch would exceed MaxBatchBytes or if m fails Validate.
 func (b *Builder) Add(to []ID, m *Message) {
 	if len(to) == 0 {
 		panic("queue: message for no queue") // it would be confirmed and lost
@@ -65,7 +64,7 @@ func (b *Builder) Add(to []ID, m *Message) {
 	if len(b.buf) == 0 {
 		b.begin(end)
 	}
-	if end > cap(b.buf) { // room for the trailer too: Seal must not move a large body once more
+	if end > cap(b.buf) { // reserve space for the trailer too, so that Seal does not copy a large body again
 		b.buf = slices.Grow(b.buf, end-len(b.buf))
 	}
 	section := b.section(to)
@@ -139,9 +138,9 @@ func appendMessage(dst []byte, flags byte, m *Message) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(m.Body))), m.Body...)
 }
 
-// section finds the section that a message for the queues to joins, or opens one.
+// section finds or creates the section for a message addressed to the given queues.
 func (b *Builder) section(to []ID) uint32 {
-	if n := len(b.placed); n > 0 { // most often the same queues as just before
+	if n := len(b.placed); n > 0 { // fast path: the same queues as the previous message
 		last := b.placed[n-1].section
 		if s := &b.sections[last]; slices.Equal(b.ids[s.from:s.to], to) {
 			return last
@@ -168,10 +167,9 @@ func (b *Builder) section(to []ID) uint32 {
 	return section
 }
 
-// joinable finds the section that is the latest for each queue of to and has as many
-// queues: it has the same queues, and no later one shares any.
+// joinable finds a section that has exactly the given queues and is the latest section for each of them.
 func (b *Builder) joinable(to []ID) (uint32, bool) {
-	if len(b.sections) == 1 { // not indexed yet; the same set in another order is rare, a new section is right too
+	if len(b.sections) == 1 { // no index yet; the same queues in another order are rare, and a new section is also correct
 		return 0, false
 	}
 	section, ok := b.latest[to[0]]
@@ -193,8 +191,8 @@ func (b *Builder) index(section uint32) {
 	}
 }
 
-// AddFrom copies those messages of a sealed batch into this one that keep says so of, in the order that their queues
-// have them in. They keep their stamps and duplicate checks.
+// AddFrom copies the messages of a sealed batch for which keep returns true, preserving their order in each queue. They
+// keep their stamps and duplicate checks.
 func (b *Builder) AddFrom(batch []byte, keep func(ordinal uint32, m *Message) bool) error {
 	p, err := openPublish(batch)
 	if err != nil {
@@ -241,15 +239,15 @@ func (raw *rawMessage) asPublished() Message {
 	return m
 }
 
-// Len is how many messages the batch has so far.
+// Len returns the number of messages in the batch.
 func (b *Builder) Len() int { return len(b.placed) }
 
-// Bytes is how long the batch would be if it were sealed now.
+// Bytes returns the size that the batch would have if it were sealed now.
 func (b *Builder) Bytes() int {
 	return max(len(b.buf), publishHead) + 4*len(b.placed) + sectionBytes*len(b.sections) + 8*len(b.ids) + 12
 }
 
-// Seal ends the batch as number seq of session s and hands it over. The Builder is empty again.
+// Seal finishes the batch as number seq of session s, returns it and resets the Builder. The caller owns the result.
 func (b *Builder) Seal(s Session, seq uint64) []byte {
 	if len(b.buf) == 0 {
 		b.begin(0)
@@ -263,7 +261,7 @@ func (b *Builder) Seal(s Session, seq uint64) []byte {
 	return b.handOver(buf)
 }
 
-// writeHead writes how a batch begins over its first bytes.
+// writeHead overwrites the header of a publish batch.
 func writeHead(batch []byte, s Session, seq uint64) {
 	head := append(batch[:0], batchVersion, kindPublish)
 	head = binary.LittleEndian.AppendUint64(head, s.Incarnation)
@@ -278,7 +276,7 @@ func Renumber(batch []byte, s Session, seq uint64) []byte {
 	return again
 }
 
-// appendOffsets numbers the messages section by section and writes where each lies.
+// appendOffsets assigns ordinals section by section and appends each message's offset.
 func (b *Builder) appendOffsets(dst []byte) []byte {
 	ordinal := uint32(0)
 	for i := range b.sections {
@@ -305,7 +303,7 @@ func (b *Builder) appendSections(dst []byte) []byte {
 	for _, s := range b.sections {
 		ids := b.ids[s.from:s.to]
 		slices.Sort(ids)
-		ids = slices.Compact(ids) // a queue named twice must not make a batch that no replica can read
+		ids = slices.Compact(ids) // a duplicate queue ID would make the batch unreadable
 		dst = binary.LittleEndian.AppendUint32(dst, uint32(len(ids)))
 		for _, id := range ids {
 			dst = binary.LittleEndian.AppendUint64(dst, uint64(id))
@@ -317,8 +315,8 @@ func (b *Builder) appendSections(dst []byte) []byte {
 	return dst
 }
 
-// handOver empties the Builder. A batch that fills its buffer takes it along; a small
-// one is copied out, so that it does not keep a large buffer alive in the log's cache.
+// handOver returns the finished batch and resets the Builder. A batch that nearly fills the buffer takes ownership of
+// it. A small one is copied, so that it does not keep a large buffer alive in the log's cache.
 func (b *Builder) handOver(buf []byte) []byte {
 	out := buf
 	if len(buf) < cap(buf)/4*3 {
@@ -340,6 +338,6 @@ func (b *Builder) handOver(buf []byte) []byte {
 	return out
 }
 
-// Arrival says as which message, counted from 0, the message with this ordinal was added
-// to the batch sealed last. It holds until the next Seal.
+// Arrival maps an ordinal in the last sealed batch to the zero-based position at which that message was added. The
+// mapping is valid until the next Seal.
 func (b *Builder) Arrival(ordinal uint32) int { return int(b.arrivals[ordinal]) }

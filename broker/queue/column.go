@@ -4,11 +4,11 @@ type number interface {
 	uint8 | uint16 | uint32 | uint64
 }
 
-// column is a number for each message of a run, by its place behind extra.base: nothing when
-// all are 0, and one number when all are the same.
+// column holds one number per message of a run, indexed by the offset from extra.base. It is empty if all numbers are
+// 0, and has one element if all are equal.
 type column[T number] []T
 
-// newColumn makes a column of values, which it takes over.
+// newColumn builds a column and takes ownership of values.
 func newColumn[T number](values []T) column[T] {
 	for _, v := range values {
 		if v != values[0] {
@@ -32,7 +32,7 @@ func (c column[T]) get(i uint32) T {
 	}
 }
 
-// part is the column of the messages from place i up to place j.
+// part returns the column for messages [i, j).
 func (c column[T]) part(i, j uint32) column[T] {
 	if len(c) <= 1 {
 		return c
@@ -40,12 +40,12 @@ func (c column[T]) part(i, j uint32) column[T] {
 	return newColumn(c[i:j:j])
 }
 
-// clonePart is part, and to be changed.
+// clonePart is like part, but returns a copy that may be modified.
 func clonePart(c column[uint32], i, j uint32) column[uint32] {
 	return append(column[uint32](nil), c.part(i, j)...)
 }
 
-// each makes room for a number of its own for each of n messages.
+// each expands the column to a separate element for each of n messages.
 func (c column[T]) each(n uint32) column[T] {
 	if m := uint32(len(c)); m >= n && (m > 1 || n == 1) {
 		return c
@@ -57,7 +57,7 @@ func (c column[T]) each(n uint32) column[T] {
 	return all
 }
 
-// like says that both are one number for all messages, and the same.
+// like reports whether both columns are uniform and hold the same value.
 func (c column[T]) like(d column[T]) bool {
 	return (len(c) == 0 && len(d) == 0) || (len(c) == 1 && len(d) == 1 && c[0] == d[0])
 }

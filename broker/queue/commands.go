@@ -10,7 +10,7 @@ import (
 // Entry is one log entry of a group, decoded.
 type Entry struct {
 	Index      uint64
-	Term       uint64    // in which it was appended; 0 in a log of one node
+	Term       uint64    // the Raft term; 0 in an unreplicated log
 	AppendedAt time.Time // the leader's clock, replicated: the only time that Apply may read
 	Commands   []Command
 }
@@ -24,21 +24,21 @@ type Publish struct {
 	Session  Session
 	Seq      uint64 // the batch's number in its session, from 1
 	Sections []Section
-	Refuse   bool // all messages, as full queues do: the log in memory has no room for them; in no other batch
+	Refuse   bool // reject all messages as a full queue would; set only when an in-memory log has no space
 
-	batch []byte // what queues need to know of single messages is read only when one asks
+	batch []byte // the encoded batch, from which per-message attributes are read on demand
 }
 
-// Section is a stretch of a publish batch whose messages all go to the same
-// queues: ordinals First to First+Count-1, in the order of their arrival.
+// Section is a part of a publish batch whose messages all go to the same queues. It covers ordinals First to
+// First+Count-1, in arrival order.
 type Section struct {
 	Queues []ID // ascending
 	First  uint32
 	Count  uint32
-	Bytes  uint64 // of bodies, together
+	Bytes  uint64 // total body size
 	Timed  bool   // a message in it has a TTL
 	Ranked bool   // a message in it has a priority
-	Moves  bool   // a message in it is a dead letter that stays in its node's memory
+	Moves  bool   // a message in it has Message.Moves set
 
 	Extended  bool // a message in it has extensions or a stamp
 	Stamped   bool // a message in it has a stamp
@@ -60,29 +60,28 @@ func (c Publish) Level() uint64 {
 	return needed
 }
 
-// Settle finishes with messages. Those already settled are passed over. Unless they were
-// acknowledged they become pending dead letters, when the queue's settings have a place for them.
+// Settle removes messages from a queue, skipping any that are already settled. Unless they were acknowledged, they
+// become pending dead letters if the queue is configured for dead-lettering.
 type Settle struct {
 	Queue  ID
 	Kind   SettleKind
 	Ranges []Range
-	Bytes  uint64 // of their bodies together: the state knows sizes by the run only, the leader has read them
+	Bytes  uint64 // total body size, supplied by the leader because the state only tracks sizes per run
 }
 
-// UnknownBytes in Settle.Bytes leaves the account to the state: it is exact in a queue with a
-// limit of bytes, and for a batch of a publisher that is settled as a whole.
+// UnknownBytes in Settle.Bytes makes the state estimate the size. The result is exact in a queue with a byte limit, and
+// when a whole publish batch is settled at once.
 const UnknownBytes = math.MaxUint64
 
-// Requeue counts a return for each message in Ranges that is not settled. A message that has
-// failed more often than the queue's delivery limit allows dies of it. The answer's Count is
-// how many went back.
+// Requeue increments the requeue count of each unsettled message in Ranges. A message that exceeds the queue's delivery
+// limit is dead-lettered or dropped. Answer.Count is the number of messages requeued.
 type Requeue struct {
 	Queue  ID
-	Failed bool // the deliveries failed: they count towards the limit in every queue
+	Failed bool // the deliveries failed, so they count toward the delivery limit in every queue type
 	Ranges []Range
 }
 
-// DeadLettered drops pending dead letters by their numbers: they are safe where they belong.
+// DeadLettered removes pending dead letters, by number, once their target queues have stored them.
 type DeadLettered struct {
 	Queue  ID
 	Ranges []Range
@@ -97,51 +96,50 @@ type Configure struct {
 // Level returns the lowest level that supports the settings.
 func (c Configure) Level() uint64 { return c.Settings.level() }
 
-// Held tells what consumers hold unsettled, which a limit on ready messages does not count.
-// The leader proposes it before what is published later, for queues that refuse messages.
+// Held records how many messages are unacknowledged, because length limits count only ready messages. For queues that
+// reject publishes, the leader proposes it ahead of later publish batches.
 type Held struct {
 	Queue           ID
 	Messages, Bytes uint64
 }
 
-// Seal makes the queue take no further messages, as the first step of its deletion: what is
-// published to it from then on is answered with Answer.Sealed, for its publisher to confirm
-// when the deletion has come about. The answer's Count is what the queue
-// holds beside Held, which is out with consumers. With IfEmpty it seals only when that is
-// nothing, so a Count above zero means that it did not: nothing is lost in between.
-// With IfEmpty, the messages of prepared transactions count too, and from level 4 the pending dead letters.
+// Seal stops a queue from accepting messages, as the first step of its deletion. Later publishes list the queue in
+// Answer.Sealed, and are confirmed once the deletion completes.
+//
+// Answer.Count is the number of messages in the queue, excluding the unacknowledged ones in Held. With IfEmpty, the
+// queue is sealed only if Count is 0; the check is atomic, so no message is lost. Count then also includes the messages
+// of prepared transactions and, from level 4, the pending dead letters.
 type Seal struct {
 	Queue   ID
 	IfEmpty bool
 	Held    []Range
 }
 
-// Unseal undoes Seal, when the deletion did not come about.
+// Unseal undoes Seal when the deletion fails.
 type Unseal struct{ Queue ID }
 
 // Forget drops the queue with all its messages and pending dead letters.
 type Forget struct{ Queue ID }
 
-// Purge settles all messages up to Through but those in Keep, which are out
-// with consumers.
+// Purge settles all messages up to Through, except the unacknowledged ones listed in Keep.
 type Purge struct {
 	Queue   ID
 	Through uint64
 	Keep    []Range
 }
 
-// Mark records that messages up to Seq may have been delivered. With a Term it takes
-// back what was reserved and not used: it is the word of that term's leader, who delivers
-// nothing more, that none beyond Seq was. In an entry of another term it means nothing:
-// there may have been a leader in between.
+// Mark records that messages up to Seq may have been delivered.
+//
+// With a Term, it releases an unused reservation instead: the leader of that term has stopped delivering, and delivered
+// nothing after Seq. It is ignored in an entry of another term, because another leader may have delivered in between.
 type Mark struct {
 	Queue ID
 	Seq   uint64
 	Term  uint64
 }
 
-// Level turns a level on (broker/level): what follows in the log is applied at it. It concerns no
-// queue. The answer's Count is the level that is on now.
+// Level enables a cluster level (see broker/level) for all later entries of the group. Answer.Count is the resulting
+// level.
 type Level struct{ Level uint64 }
 
 // Renew starts a new recovery epoch (Life) for a queue that the group has or had. It follows a forced recovery, in

@@ -14,7 +14,7 @@ func Thin(batch []byte, keep []uint32) []byte {
 	count, bytes := 0, publishHead+3*4
 	for _, ordinal := range keep {
 		m, err := p.message(ordinal)
-		if err != nil { // nobody can read it here either
+		if err != nil { // the message is unreadable in the original batch too
 			continue
 		}
 		count = int(ordinal) + 1
@@ -25,7 +25,7 @@ func Thin(batch []byte, keep []uint32) []byte {
 		return batch
 	}
 	compacted := append(make([]byte, 0, bytes), p.batch[:publishHead]...)
-	offsets := make([]byte, 4*count) // 0 is no message's
+	offsets := make([]byte, 4*count) // offset 0 marks a removed message
 	for _, ordinal := range keep {
 		if m, err := p.message(ordinal); err == nil {
 			binary.LittleEndian.PutUint32(offsets[4*int(ordinal):], uint32(len(compacted)))

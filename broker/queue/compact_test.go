@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// checkThin compares what is read of a thinned batch with the batch.
+// checkThin compares the messages of a compacted batch with those of the original.
 func checkThin(t rapid.TB, batch []byte, count int, keep []uint32) {
 	t.Helper()
 	before := bytes.Clone(batch)

@@ -7,9 +7,8 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// A control batch is version, kind = 2, count u32, and so many commands. Widths are fixed
-// where a command opens, so that no command takes more than four times its encoding in memory,
-// but for configure, which takes twenty times as much at most:
+// A control batch consists of version, kind = 2, count u32, and count commands. Commands start with fixed-width fields,
+// so that a decoded command takes at most 4 times its encoded size in memory (20 times for configure):
 //
 //	settle    1, queue u64, kind u8, bytes u64, ranges
 //	requeue   2, queue u64, flags u32 (1: failed), ranges
@@ -33,8 +32,8 @@ import (
 //	interrupt 20, queue u64, ranges
 //	restore deduplication 21, queue u64, see restore_deduplication.go
 //
-// Ranges are a count u32 and for each range gap u16, extent u16: First less the Last before
-// it, and Last less First. What does not fit stands behind a gap of 0xffff as First u64, Last u64.
+// Ranges are a count u32, then gap u16 and extent u16 for each range. The gap is First minus the previous Last, and the
+// extent is Last minus First. A range that does not fit is written as a gap of 0xffff, First u64, Last u64.
 const (
 	tagSettle = iota + 1
 	tagRequeue
@@ -58,15 +57,15 @@ const (
 	tagInterrupt
 	tagRestoreDeduplication
 
-	commandBytes = 1 + 8 // the least
+	commandBytes = 1 + 8 // minimum encoded size
 	rangeBytes   = 4
 	farGap       = 0xffff
 
-	ifEmpty  = 1 // seal
-	asFailed = 1 // requeue
+	ifEmpty  = 1 // flag of Seal
+	asFailed = 1 // flag of Requeue
 )
 
-// EncodeCommands makes a control batch. A Publish cannot be in it: Builder makes those.
+// EncodeCommands encodes a control batch. It must not contain a Publish; use Builder for those.
 func EncodeCommands(cs ...Command) []byte {
 	dst := make([]byte, 0, 6+48*len(cs))
 	dst = append(dst, batchVersion, kindControl)
@@ -137,7 +136,7 @@ func appendTag(dst []byte, tag byte, q ID) []byte {
 	return binary.LittleEndian.AppendUint64(append(dst, tag), uint64(q))
 }
 
-// appendFlags writes flags, of which each command has one so far.
+// appendFlags appends a flags field. No command has more than one flag.
 func appendFlags(dst []byte, set bool, flag uint32) []byte {
 	if !set {
 		flag = 0
@@ -157,7 +156,7 @@ func appendRanges(dst []byte, rs []Range) []byte {
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(rs)))
 	last := uint64(0)
 	for _, r := range rs {
-		gap, extent := r.First-last, r.Last-r.First // both wrap for ranges in disorder, and are far then
+		gap, extent := r.First-last, r.Last-r.First // unordered ranges wrap around, which selects the long form
 		if gap < farGap && extent <= 0xffff {
 			dst = binary.LittleEndian.AppendUint16(dst, uint16(gap))
 			dst = binary.LittleEndian.AppendUint16(dst, uint16(extent))
@@ -185,7 +184,7 @@ func (r *reader) ranges() []Range {
 		} else {
 			rs[i] = Range{r.u64(), r.u64()}
 			if rs[i].First-last < farGap && rs[i].Last-rs[i].First <= 0xffff {
-				r.fail() // it has a shorter encoding
+				r.fail() // not the minimal encoding
 			}
 		}
 		last = rs[i].Last
@@ -193,10 +192,9 @@ func (r *reader) ranges() []Range {
 	return rs
 }
 
-// Decode reads a batch. A publish batch gives one Publish, which reads more of the batch when it
-// is applied. So do the commands that use the messages of a mixed batch.
-// Nothing else of the result points into batch. A batch that turns a level on that this
-// build does not know is level.ErrUnknown.
+// Decode decodes a batch. A publish batch yields one Publish, which keeps a reference to batch and reads it when
+// applied. So do commands that use the messages of a mixed batch. No other result aliases batch. Decode returns
+// level.ErrUnknown if the batch enables a level that this version does not support.
 func Decode(batch []byte) ([]Command, error) {
 	kind, err := kindOf(batch)
 	switch {
@@ -273,7 +271,7 @@ func (r *reader) command() (Command, error) {
 	case tagLevel:
 		c = Level{Level: uint64(q)}
 		if err := level.Check("a log entry", uint64(q), level.Known); err != nil {
-			return nil, err // and what follows it may be of any kind
+			return nil, err // later commands may have unknown kinds
 		}
 	case tagSchedule:
 		c = r.scheduleCommand(q)

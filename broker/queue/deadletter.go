@@ -5,18 +5,18 @@ import (
 	"time"
 )
 
-// Reason is why a message died.
+// Reason is why a message was dead-lettered.
 type Reason uint8
 
-// The reasons of dead letters.
+// Dead-lettering reasons.
 const (
-	Rejected        Reason = iota + 1 // a consumer rejected it and did not ask for its return
-	Expired                           // its time to live ended
+	Rejected        Reason = iota + 1 // a consumer rejected it without requeueing
+	Expired                           // its TTL expired
 	MaxLen                            // the queue was full
-	DeliveryLimited                   // its deliveries failed too often
+	DeliveryLimited                   // it exceeded the delivery limit
 )
 
-// String is the reason as x-death has it.
+// String returns the reason as it appears in the x-death header.
 func (r Reason) String() string {
 	switch r {
 	case Rejected:
@@ -32,14 +32,13 @@ func (r Reason) String() string {
 	}
 }
 
-// DeadLetter is a message that died and is not known to be safe in its targets yet: until
-// DeadLettered says so, its body stays readable. Of its Item, Priority and Deadline are not
-// kept; its Seq is 0 when the queue refused it and never had it.
+// DeadLetter is a dead-lettered message that its targets have not confirmed yet. Its body stays readable until
+// DeadLettered removes it. Item.Priority and Item.Deadline are not kept. Seq is 0 if the queue rejected the publish.
 type DeadLetter struct {
-	Number uint64 // the queue's dead letters have numbers of their own, from 1
+	Number uint64 // dead letters are numbered separately from messages, starting at 1
 	Item
 	Reason Reason
-	Died   time.Time // when the entry that killed it was appended
+	Died   time.Time // append time of the entry that dead-lettered it
 }
 
 // DeadLetters lists up to limit pending dead letters whose numbers are above after, ascending.
@@ -53,10 +52,10 @@ func (q *Queue) DeadLetters(after uint64, limit int) []DeadLetter {
 	return letters
 }
 
-// PendingDeadLetters is how many dead letters are pending.
+// PendingDeadLetters returns the number of pending dead letters.
 func (q *Queue) PendingDeadLetters() uint64 { return q.dead.messages }
 
-// PendingDeadLetterBytes is the size of their bodies.
+// PendingDeadLetterBytes returns the total body size of the pending dead letters.
 func (q *Queue) PendingDeadLetterBytes() uint64 { return q.deadBytes }
 
 func (q *Queue) deadLetterAt(c *chunk, i int, number uint64) DeadLetter {
@@ -158,7 +157,7 @@ func (q *Queue) appendDeadLetters(m moment, r run, x *extra, seq uint64) {
 	q.deadBytes += uint64(r.bytes)
 }
 
-// overLimit gives the messages of one range that failed more often than the limit allows.
+// overLimit returns the messages in r that have exceeded the delivery limit.
 func (q *Queue) overLimit(r Range) (over []Range) {
 	limit, ok := q.settings.DeliveryLimit.get()
 	if !ok {

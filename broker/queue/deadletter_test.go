@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// group is a State with an author: entries get their numbers and a clock that goes on.
+// group drives a State in tests, giving each entry an index and an advancing timestamp.
 type group struct {
 	t     testing.TB
 	state *State
@@ -37,7 +37,7 @@ func (g *group) do(cs ...Command) []Answer {
 	return g.entry(EncodeCommands(cs...))
 }
 
-// publish sends messages of these bodies to the queues, in one batch.
+// publish sends one batch with the given bodies to the queues.
 func (g *group) publish(to []ID, bodies ...string) Answer {
 	g.t.Helper()
 	for _, body := range bodies {
@@ -61,7 +61,7 @@ func (g *group) body(ref Ref) string {
 	return string(m.Body)
 }
 
-// live are the bodies of a queue's messages.
+// live returns the bodies of a queue's unsettled messages.
 func (g *group) live(id ID) (bodies []string) {
 	q := g.state.Queue(id)
 	for it, ok := q.After(0); ok; it, ok = q.After(it.Seq) {
@@ -70,7 +70,7 @@ func (g *group) live(id ID) (bodies []string) {
 	return bodies
 }
 
-// dead are the bodies and reasons of a queue's dead letters.
+// dead returns the bodies and reasons of a queue's pending dead letters.
 func (g *group) dead(id ID) (letters []string) {
 	for _, d := range g.state.Queue(id).DeadLetters(0, 1000) {
 		letters = append(letters, fmt.Sprintf("%s %v", g.body(d.Ref), d.Reason))
@@ -120,7 +120,7 @@ func TestWhatDiesOfWhat(t *testing.T) {
 	}
 }
 
-// A dead letter's body stays until it is safe elsewhere, whatever becomes of its neighbours.
+// A dead letter's body is kept until its targets confirm it, even if the rest of its entry is settled.
 func TestDeadLettersKeepTheirEntries(t *testing.T) {
 	g := newGroup(t)
 	g.do(Configure{1, withDead})
@@ -160,7 +160,7 @@ func TestTheDeliveryLimit(t *testing.T) {
 		name     string
 		settings Settings
 		failed   bool
-		survives int // returns
+		survives int // number of requeues
 	}{
 		{"each return counts in a classic queue", limited(false), false, 2},
 		{"a failed one does too", limited(false), true, 2},
@@ -246,7 +246,7 @@ func TestAFullQueueRefuses(t *testing.T) {
 	}
 }
 
-// What waits for a full target counts as what is ready does, in a queue that refuses.
+// In a reject-publish queue, dead letters that wait for a full target count toward the limit like ready messages.
 func TestWaitingDeadLettersCount(t *testing.T) {
 	for name, s := range map[string]Settings{
 		"by messages": {Overflow: RejectPublish, DeadLetters: true, MaxLength: Limit{true, 3}},
@@ -257,7 +257,7 @@ func TestWaitingDeadLettersCount(t *testing.T) {
 			g.do(Configure{1, s})
 			g.publish(q1, "aa", "bb", "cc")
 			g.do(Settle{1, Reject, []Range{{1, 2}}, 4})
-			g.now = g.now.Add(-time.Second) // they have only just died
+			g.now = g.now.Add(-time.Second) // still within the grace period
 			if a := g.publish(q1, "dd"); len(a.Refused) > 0 {
 				t.Errorf("a letter on its way leaves no room: %+v", a)
 			}
@@ -278,7 +278,7 @@ func TestWaitingDeadLettersCount(t *testing.T) {
 	}
 }
 
-// A queue that drops its head goes on until very many letters wait.
+// A drop-head queue accepts publishes until its pending dead letters reach both its limit and deadLettersFloor.
 func TestWaitingDeadLettersAreBoundedWhereTheHeadIsDropped(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -299,7 +299,7 @@ func TestWaitingDeadLettersAreBoundedWhereTheHeadIsDropped(t *testing.T) {
 				g.do(Settle{1, Drop, []Range{{1, 1 << 30}}, 0})
 			}
 			want := 5 * (deadLettersFloor / 3)
-			for n := 0; n < want; n += deadLettersFloor / 3 { // a batch is taken whole, or not at all
+			for n := 0; n < want; n += deadLettersFloor / 3 { // a batch is accepted or rejected as a whole
 				if n >= c.room {
 					want = n
 				}
@@ -311,8 +311,7 @@ func TestWaitingDeadLettersAreBoundedWhereTheHeadIsDropped(t *testing.T) {
 	}
 }
 
-// What goes through several queues does not gather without end before the last, and finds more
-// room the more often it was passed on.
+// The backlog in a chain of dead-lettering queues is bounded, and the bound grows with a message's hop count.
 func TestLettersOfOtherQueuesAreBounded(t *testing.T) {
 	for name, s := range map[string]Settings{
 		"that drops its head": {DeadLetters: true, MaxLength: Limit{true, 10}},
@@ -337,8 +336,8 @@ func TestLettersOfOtherQueuesAreBounded(t *testing.T) {
 	}
 }
 
-// What a full queue refuses and dead-letters is bounded as well, and what another queue passes
-// on, dead or only delayed, becomes a dead letter once.
+// Dead letters from reject-publish-dlx are bounded too. A dead-lettered or delayed message that another queue forwards
+// is dead-lettered only once.
 func TestRefusedLettersAreBounded(t *testing.T) {
 	g := newGroup(t)
 	g.do(Configure{1, Settings{Overflow: RejectPublishDLX, DeadLetters: true, MaxLength: Limit{true, 2}}})
@@ -357,7 +356,7 @@ func TestRefusedLettersAreBounded(t *testing.T) {
 	}
 }
 
-// Two queues that refuse different messages of a batch refuse both.
+// If two queues reject different messages of a batch, the response lists all of them.
 func TestAMessageIsRefusedWhenOneQueueRefusesIt(t *testing.T) {
 	g := newGroup(t)
 	g.do(Configure{1, Settings{Name: "few", Overflow: RejectPublish, MaxLength: Limit{true, 2}}},
@@ -375,7 +374,7 @@ func TestDeadlines(t *testing.T) {
 		name  string
 		own   time.Duration
 		queue Limit
-		want  time.Duration // from the publish; negative: never
+		want  time.Duration // time from publish to expiry; negative means never
 	}{
 		{"neither has one", NoTTL, Limit{}, never},
 		{"the message's own", 500 * ms, Limit{}, 500 * ms},
@@ -394,7 +393,7 @@ func TestDeadlines(t *testing.T) {
 			g.b.Add(q1, &Message{TTL: NoTTL})
 			g.seal()
 			at := g.now
-			g.do(Configure{1, Settings{Name: "q", MessageTTL: c.queue}}) // as configured now
+			g.do(Configure{1, Settings{Name: "q", MessageTTL: c.queue}}) // the current settings apply
 			g.state = restored(t, g.state)
 			it, _ := g.state.Queue(1).After(0)
 			want := time.Time{}
@@ -420,7 +419,7 @@ func TestPrioritiesAreCapped(t *testing.T) {
 		g.seal()
 	}
 	g.do(Configure{1, Settings{Name: "none"}}, Configure{2, Settings{Name: "five", MaxPriority: 5}})
-	publish() // and makes queue 3
+	publish() // also creates queue 3
 	g.do(Configure{3, Settings{Name: "ten", MaxPriority: 10}})
 	for id, want := range map[ID][]uint8{1: {0, 0, 0}, 2: {0, 3, 5}, 3: {0, 3, 10}} {
 		for i, priority := range want {
@@ -431,8 +430,8 @@ func TestPrioritiesAreCapped(t *testing.T) {
 	}
 }
 
-// To name priority 0 is not to name none, where messages without one have another. Some clients
-// always name it: that alone puts nothing in order.
+// An explicit priority 0 differs from no priority when the queue has a default priority. Some clients always send 0,
+// and that alone must not enable priority ordering.
 func TestPriorityOfMessagesWithoutOne(t *testing.T) {
 	g := newGroup(t)
 	g.do(Configure{1, Settings{Name: "q", MaxPriority: 31, DefaultPriority: 4}})
@@ -461,7 +460,7 @@ func TestPriorityOfMessagesWithoutOne(t *testing.T) {
 	}
 }
 
-// In a queue with a limit of bytes the state knows what each message weighs.
+// A queue with a byte limit tracks the size of each message.
 func TestBytesStayExactWhereTheyAreLimited(t *testing.T) {
 	g := newGroup(t)
 	g.do(Configure{1, Settings{Name: "q", MaxLengthBytes: Limit{true, 1000}, DeliveryLimit: Limit{true, 0}}})
@@ -499,14 +498,13 @@ func TestDeathsOneByOneCostLittleMemory(t *testing.T) {
 	runtime.KeepAlive(s)
 }
 
-// TestADeadBacklogCostsLittleMemory: a backlog with a time to live of its own, which ends in
-// the dead letters.
+// Measures a backlog with per-message TTLs, before and after it is dead-lettered.
 func TestADeadBacklogCostsLittleMemory(t *testing.T) {
 	const n = 200_000
 	for _, c := range []struct {
 		name       string
 		size       int
-		ttls       int64 // different ones
+		ttls       int64 // number of distinct TTLs
 		live, dead float64
 	}{
 		{"batches of a hundred with one time to live", 100, 1, 2, 2},

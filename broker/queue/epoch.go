@@ -28,11 +28,11 @@ func (s *State) enterEpoch(c Renew) Answer {
 // withoutEpoch returns a sequence number without its recovery epoch.
 func withoutEpoch(seq uint64) uint64 { return seq & (1<<epochShift - 1) }
 
-// Published counts the messages that ever came, as far as the group remembers.
+// Published returns the number of messages ever appended to the queue, according to the group's state.
 func (q *Queue) Published() uint64 { return withoutEpoch(q.next) - 1 }
 
-// Settling lists the commands that finish with what is left of some messages: of lost entries, by their
-// indexes, with these ordinals, ascending; nil are all.
+// Settling returns the commands that remove all references to lost messages. lost maps an entry index to the lost
+// ordinals, in ascending order; nil means the whole entry.
 func (s *State) Settling(lost map[uint64][]uint32) (cs []Command) {
 	return s.removing(lost, lostInRecovery, DeadLetterInRecovery, txAbortInRecovery)
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// What is published in another life has no number of the one before, be the queue there or lost, and what
-// was there stays as it is.
+// A new recovery epoch never reuses a sequence number, whether the queue survived or not. Existing messages are
+// unchanged.
 func TestNumbersOfAnotherLifeAreNew(t *testing.T) {
 	s := NewState()
 	publish := func(index, seq uint64, to ID, messages int) {
@@ -45,7 +45,7 @@ func TestNumbersOfAnotherLifeAreNew(t *testing.T) {
 	}
 }
 
-// Only what came with the entries goes, also what has died since.
+// Only messages from the lost entries are removed, including those that have since been dead-lettered.
 func TestSettlingFinishesWithEntries(t *testing.T) {
 	s := NewState()
 	s.Apply(decoded(t, 1, time.Unix(1, 0), EncodeCommands(Configure{7, Settings{Name: "q", DeadLetters: true}})))

@@ -1,43 +1,41 @@
 package queue
 
-// extra is what only few runs have: messages settled between unsettled ones, returns, and what
-// messages brought along. Bit and number i belong to sequence number base+i; base stays when
-// the run is shortened.
+// extra holds the data that few runs need: out-of-order settlements, requeue counts and per-message attributes. Bit or
+// element i belongs to sequence number base+i. Shortening the run does not change base.
 //
-// Runs that are next to each other and alike share one, which has no number that belongs to a
-// certain message. So a message that was published alone, with a time to live, costs no more
-// than one without.
+// Adjacent runs with equal, uniform attributes share one extra. A message published alone with a TTL therefore takes no
+// more memory than one without.
 type extra struct {
 	base     uint64
-	settled  bitmap         // nil when none is
-	returned column[uint32] // how often
+	settled  bitmap         // nil if the run has no settled messages
+	returned column[uint32] // requeue counts
 	details  *details       // nil when there are none
-	death    *death         // of dead letters only; never changed once they are listed
-	shared   bool           // nothing of it may be changed
+	death    *death         // set only for dead letters; immutable once the run is in the list
+	shared   bool           // shared between runs, and therefore immutable
 }
 
-// details are what fewer runs have.
+// details holds the rarely used fields of extra.
 type details struct {
 	failed     column[uint32] // failed or interrupted deliveries; see Queue.failures
 	ttls       column[uint64] // nanoseconds + 1; 0: none
-	priorities column[uint16] // as the messages name them: see Message.named
-	sizes      column[uint32] // of the bodies, where the run's bytes do not say enough
+	priorities column[uint16] // encoded by Message.named
+	sizes      column[uint32] // body sizes, kept when the run's total is not precise enough
 	owner      uint64         // an Owner, of all messages of the run
 }
 
-// death is how all messages of a run of dead letters died.
+// death records why and when the messages of a run were dead-lettered.
 type death struct {
 	reason  Reason
-	refused bool   // the queue never had them
+	refused bool   // rejected on publish, so never enqueued
 	at      int64  // Unix nanoseconds
-	shift   uint64 // sequence numbers less numbers of the dead letters
+	shift   uint64 // sequence number minus dead letter number
 }
 
 func (d *death) like(e *death) bool { return d == e || (d != nil && e != nil && *d == *e) }
 
 var none details
 
-// detail is never nil, and not to be changed.
+// detail returns the details. The result is never nil and must not be modified.
 func (x *extra) detail() *details {
 	if x == nil || x.details == nil {
 		return &none
@@ -45,10 +43,10 @@ func (x *extra) detail() *details {
 	return x.details
 }
 
-// lowest is the priority 0 in a column, where 0 is none.
+// lowest encodes an explicit priority 0 in a column, because 0 means no priority.
 const lowest = 256
 
-// named is the priority that a message names, in the encoding of details.
+// named returns the message's priority, encoded for details.priorities.
 func (m *Message) named() uint16 {
 	if m.Priority == 0 && m.HasPriority {
 		return lowest
@@ -56,11 +54,11 @@ func (m *Message) named() uint16 {
 	return uint16(m.Priority)
 }
 
-// kinds counts runs by what their messages brought along.
+// kinds counts runs by the attributes of their messages.
 type kinds struct {
 	timed  int // with a time to live
 	plain  int // without priorities
-	zero   int // whose messages all name priority 0, as some clients always do
+	zero   int // with an explicit priority 0 on every message, which some clients always send
 	ranked int // with other priorities
 }
 
@@ -79,7 +77,7 @@ func (k *kinds) count(x *extra, n int) {
 	}
 }
 
-// like says whether a run with x may be one with a run that has y, or share y with it.
+// like reports whether runs with the extras x and y may be merged or share y.
 func (x *extra) like(y *extra) bool {
 	switch {
 	case x == y:
@@ -92,11 +90,11 @@ func (x *extra) like(y *extra) bool {
 		d.failed.like(e.failed) && d.ttls.like(e.ttls) && d.priorities.like(e.priorities) && d.sizes.like(e.sizes) && d.owner == e.owner
 }
 
-// own is a copy of a shared extra, for the run that begins at base.
+// own returns a private copy of a shared extra for the run that starts at base.
 func (x *extra) own(base uint64) *extra {
 	o := &extra{base: base, death: x.death, returned: append(column[uint32](nil), x.returned...)}
 	if x.details != nil {
-		d := *x.details // columns but failed are never changed
+		d := *x.details // only the failed column is ever modified
 		d.failed = append(column[uint32](nil), d.failed...)
 		o.details = &d
 	}

@@ -55,7 +55,7 @@ func extendedState(t testing.TB) *State {
 	return s
 }
 
-// everySetting has no field with its zero value.
+// everySetting returns Settings in which every field is nonzero.
 func everySetting() Settings {
 	return Settings{
 		VHost: "/", Name: "q", Quorum: true,
@@ -67,13 +67,13 @@ func everySetting() Settings {
 	}
 }
 
-// asQueue are settings of what is no stream, where all of them mean something.
+// asQueue clears the stream settings, so that all other settings take effect.
 func asQueue(s Settings) Settings {
 	s.Stream, s.MaxAge, s.SegmentBytes = false, Limit{}, Limit{}
 	return s
 }
 
-// fitting settings let a fuzzed batch reach all of Apply.
+// fuzzSettings varies the settings by queue, so that a fuzzed batch can reach every path of Apply.
 func fuzzSettings(id ID) Settings {
 	s := everySetting()
 	switch id % 4 {
@@ -89,8 +89,7 @@ func fuzzSettings(id ID) Settings {
 	return s
 }
 
-// FuzzDecode: to refuse is right; what is read must encode to the same bytes, and must be
-// fit to apply.
+// FuzzDecode checks that any accepted batch re-encodes to the same bytes and can be applied.
 func FuzzDecode(f *testing.F) {
 	f.Add(ledgerSeed())
 	for _, b := range deduplicatingBatches() {
@@ -129,7 +128,7 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// rebuild makes the batch again from its messages, which must give the same messages.
+// rebuild re-encodes the messages of a batch and checks that they are unchanged.
 func rebuild(t *testing.T, in []byte, p Publish) {
 	var b Builder
 	for _, s := range p.Sections {
@@ -182,7 +181,7 @@ func FuzzReadMessage(f *testing.F) {
 	})
 }
 
-// FuzzRestore: what is accepted has one encoding and is a sound state.
+// FuzzRestore checks that any accepted snapshot is canonical and yields a consistent state.
 func FuzzRestore(f *testing.F) {
 	f.Add(ledgerState(f).AppendSnapshot(nil))
 	f.Add(NewState().AppendSnapshot(nil))

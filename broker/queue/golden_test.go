@@ -12,8 +12,7 @@ import (
 
 var update = flag.Bool("update", false, "write testdata anew")
 
-// TestEncodingsOfVersion1DoNotChange: logs and snapshots on disk are read for ever. A test that
-// fails here asks for a new version, not for -update.
+// Logs and snapshots on disk must stay readable. If this test fails, add a new version instead of running -update.
 func TestEncodingsOfVersion1DoNotChange(t *testing.T) {
 	batches := seedBatches()
 	for _, c := range []struct {

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// allocated is how many bytes f allocates, by the least of a few runs.
+// allocated returns the bytes that f allocates, as the minimum of a few runs.
 func allocated(f func()) uint64 {
 	least := uint64(math.MaxUint64)
 	for range 3 {
@@ -26,7 +26,7 @@ func allocated(f func()) uint64 {
 func le32(v uint32) []byte { return binary.LittleEndian.AppendUint32(nil, v) }
 func le64(v uint64) []byte { return binary.LittleEndian.AppendUint64(nil, v) }
 
-// publishOf makes a publish batch of free form.
+// publishOf builds a publish batch from raw bytes.
 func publishOf(messages, trailer []byte) []byte {
 	b := append([]byte{batchVersion, kindPublish}, make([]byte, publishHead-2)...)
 	b[publishHead-8] = 1
@@ -90,8 +90,7 @@ func hostileBatches(t testing.TB) map[string][]byte {
 	}
 }
 
-// TestHostileBatchesCostLittle: whatever a batch claims, reading it allocates no more than
-// four times its length and 64 KiB; twenty times where it is made of settings.
+// Decoding any batch allocates at most 64 KiB plus 4 times its length, or 20 times for a batch of settings.
 func TestHostileBatchesCostLittle(t *testing.T) {
 	check := func(name string, batch []byte) {
 		t.Helper()
@@ -113,10 +112,10 @@ func TestHostileBatchesCostLittle(t *testing.T) {
 		check(name, batch)
 	}
 	for _, batch := range seedBatches() {
-		for n := range len(batch) { // cut short
+		for n := range len(batch) { // truncated
 			check("cut", batch[:n:n])
 		}
-		for i := 2; i < len(batch)-3; i++ { // a lying count, wherever one may be
+		for i := 2; i < len(batch)-3; i++ { // a false count at every possible offset
 			lie := bytes.Clone(batch)
 			copy(lie[i:], []byte{0xff, 0xff, 0xff, 0xff})
 			check("lie", lie)
@@ -124,7 +123,6 @@ func TestHostileBatchesCostLittle(t *testing.T) {
 	}
 }
 
-// TestACutBatchIsRefused: no proper prefix of a batch is a batch.
 func TestACutBatchIsRefused(t *testing.T) {
 	for i, batch := range seedBatches() {
 		if err := Verify(batch); err != nil {
@@ -144,7 +142,7 @@ func TestACutBatchIsRefused(t *testing.T) {
 	}
 }
 
-// TestALyingSnapshotCostsLittle overwrites every place of a snapshot with huge numbers.
+// Overwrites each offset of a snapshot with huge numbers.
 func TestALyingSnapshotCostsLittle(t *testing.T) {
 	s := seedState(t)
 	s.Apply(Entry{Index: 9, AppendedAt: time.Unix(9, 9)})

@@ -6,27 +6,24 @@ import (
 	"time"
 )
 
-// ID names a queue for ever: the meta group gives it when the queue is declared
-// and never gives it again. 0 is no queue.
+// ID identifies a queue. The meta group assigns it when the queue is declared and never reuses it. 0 is not a valid ID.
 type ID uint64
 
-// Ref says where the body of a message lies: the index of a log entry of the
-// queue's group, and the message's number in the batch that the entry carries.
+// Ref locates a message body by the index of an entry in the group's log and the ordinal within that entry's batch.
 type Ref struct {
 	Index   uint64
 	Ordinal uint32
 }
 
-// Range is a stretch of sequence numbers, both ends included. A Range whose
-// Last is lower than its First is empty.
+// Range is an inclusive range of sequence numbers. It is empty if Last is less than First.
 type Range struct{ First, Last uint64 }
 
-// Session is the publishing side of a group: an edge node's incarnation and
-// its boot count. A newer epoch of an incarnation replaces the older.
+// Session identifies an edge node that publishes to a group, by its incarnation and boot count. A newer epoch of an
+// incarnation replaces the older one.
 type Session struct{ Incarnation, Epoch uint64 }
 
-// Message is one published message. Its strings and slices are borrowed from
-// whoever hands it over, for as long as that function says.
+// Message is one published message. Its strings and slices are borrowed; each function that passes a Message documents
+// how long they stay valid.
 type Message struct {
 	Exchange, RoutingKey string
 	Properties           []byte // AMQP property flags and list, as on the wire
@@ -44,12 +41,13 @@ type Message struct {
 
 	// The one-byte fields are adjacent to avoid padding, because every delivery copies the struct several times.
 	Priority    uint8
-	HasPriority bool // the message names its priority: 0 is not everywhere what it has without
-	// What the broker knows of a message beyond what its publisher said, and no client is told.
-	Died  bool  // the header x-death is the broker's: a further death adds to it
-	Hops  uint8 // how often it was passed on by a queue in which it had died; counted up to MaxHops
-	Moves bool  // a dead letter that stays in its node's memory, which has its room again once it has arrived; not kept
-	// Passed says that a queue passes it on, dead or delayed, and sends it again until it is told to be safe; not kept.
+	HasPriority bool // distinguishes an explicit priority 0 from the queue's default priority
+	// Broker-internal state, which is not visible to clients.
+	Died  bool  // the broker wrote the x-death header, so further dead-lettering extends it
+	Hops  uint8 // number of times it was dead-lettered, up to MaxHops
+	Moves bool  // a dead letter moving within one node's memory, whose source is freed on arrival; not stored
+	// Passed marks a dead-lettered or delayed message that its source queue resends until it is confirmed. It is not
+	// stored.
 	Passed bool
 }
 
@@ -67,21 +65,21 @@ func (m *Message) Validate() error {
 	return nil
 }
 
-// MaxHops is how far Message.Hops is counted.
+// MaxHops is the maximum value of Message.Hops.
 const MaxHops = 4
 
 // NoTTL is the TTL of a message that does not expire by itself.
 const NoTTL time.Duration = -1
 
-// SettleKind says why a message is finished with.
+// SettleKind is the reason why a message is settled.
 type SettleKind uint8
 
-// The ways to finish with a message.
+// Settlement reasons.
 const (
 	Ack    SettleKind = iota + 1 // a consumer acknowledged it, or took it without acknowledgement
-	Reject                       // a consumer rejected it and did not ask for its return
-	Expire                       // its time to live ended
-	Drop                         // the queue's limit pushed it out
+	Reject                       // a consumer rejected it without requeueing
+	Expire                       // its TTL expired
+	Drop                         // dropped from the head to enforce the length limit
 
 	// These kinds need level 4. They remove a message like Ack, but the ledger counts them separately.
 	Skip           // a front end did not pass it on to its client
@@ -108,15 +106,15 @@ func (k SettleKind) String() string {
 	}
 }
 
-// Status is what became of a command.
+// Status is the outcome of a command.
 type Status uint8
 
 // The outcomes of a command.
 const (
-	Applied  Status = iota + 1 // done
+	Applied  Status = iota + 1 // the command took effect
 	Repeated                   // a publish batch that was applied before: confirmed again, not appended again
-	Gap                        // a publish batch that skips one: refused, the edge sends again from Answer.Seq + 1
-	Stale                      // a publish batch of a session that a newer epoch replaced: refused for good
+	Gap                        // a publish batch out of sequence: rejected, and the edge resends from Answer.Seq + 1
+	Stale                      // a publish batch from a superseded session epoch: rejected permanently
 	NoQueue                    // the command's queue is not in this group
 )
 
@@ -137,19 +135,17 @@ func (s Status) String() string {
 	}
 }
 
-// Answer is what Apply returns for one command.
+// Answer is the result of applying one command.
 type Answer struct {
 	Status Status
 	// Seq is the session's last applied batch (publish).
 	Seq uint64
-	// Refused are the ordinals that a full queue did not take (publish).
+	// Refused lists the ordinals that a full queue rejected (publish).
 	Refused []uint32
-	// Sealed are the queues that took nothing of the batch because they are being
-	// deleted, ascending (publish).
+	// Sealed lists, in ascending order, the queues that stored nothing because they are being deleted (publish).
 	Sealed []ID
-	// Count is how many messages the command concerned: settled, requeued, purged or
-	// forgotten ones, or dead letters; for Requeue and Seal see there. For an applied
-	// publish, it counts the duplicates that were dropped, once for each queue.
+	// Count is the number of messages or dead letters that the command affected; see also Requeue and Seal. For an
+	// applied publish, it counts the duplicates that were dropped, once for each queue.
 	Count uint64
 	// Tx is the state of the transaction after a Tx command.
 	Tx TxResult
@@ -161,10 +157,10 @@ type Item struct {
 	Ref       Ref
 	Returned  uint32    // how often it was requeued
 	Failed    uint32    // how often a delivery of it failed: in a queue that is not Quorum, each Requeue counts
-	At        time.Time // when its entry was appended, by the clock of that time's leader
-	Priority  uint8     // at most the queue's MaxPriority; its DefaultPriority when the message names none
+	At        time.Time // when its entry was appended, by the appending leader's clock
+	Priority  uint8     // capped at the queue's MaxPriority; DefaultPriority if the message has none
 	Delivered bool      // it came from a backup, and may have been delivered before that was made
-	Deadline  time.Time // when its time to live ends, its own or the queue's; zero: never
+	Deadline  time.Time // when the message TTL or the queue's message TTL expires; zero means never
 
 	Modification *Modification // nil unless a consumer has modified it
 }

@@ -23,17 +23,16 @@ func LevelFor(commands []Command) uint64 {
 	return needed
 }
 
-// Level is the level that the group's log has turned on.
+// Level returns the cluster level that is enabled in the group's log.
 func (s *State) Level() uint64 { return s.level }
 
-// raise turns a level on. It goes no further than what the build knows, since no entry that says
-// more is decoded, and never back.
+// raise enables a level. The level never decreases, and Decode has already rejected unsupported levels.
 func (s *State) raise(c Level) Answer {
 	s.level = max(s.level, c.Level)
 	return Answer{Status: Applied, Count: s.level}
 }
 
-// appendHead appends what a snapshot opens with, the sessions behind it.
+// appendHead appends the snapshot header and the sessions.
 func (s *State) appendHead(dst []byte) []byte {
 	return s.appendSessions(s.appendLevel(append(dst, snapshotVersion)))
 }
@@ -49,7 +48,7 @@ func (s *State) appendLevel(dst []byte) []byte {
 	return dst
 }
 
-// restoreLevel reads what appendLevel wrote, unless a newer build did.
+// restoreLevel decodes the output of appendLevel. It rejects levels that this version does not support.
 func (s *State) restoreLevel(r *reader) error {
 	s.level = r.uvarint()
 	if r.bad || s.level < level.First {

@@ -15,7 +15,7 @@ func TestALevelIsTurnedOnAndStays(t *testing.T) {
 	if s.Level() != level.First {
 		t.Fatalf("a new state is at level %d", s.Level())
 	}
-	for _, n := range []uint64{level.Known, level.First} { // never back
+	for _, n := range []uint64{level.Known, level.First} { // the level never decreases
 		answers, touched := s.Apply(decoded(t, 1, time.Time{}, EncodeCommands(Level{n})))
 		if answers[0].Status != Applied || answers[0].Count != level.Known || len(touched) > 0 {
 			t.Errorf("Level %d: %+v, touched %v", n, answers, touched)
@@ -26,7 +26,7 @@ func TestALevelIsTurnedOnAndStays(t *testing.T) {
 	}
 }
 
-// What a newer build wrote is refused in words that say what is missing, not guessed at.
+// Data from a newer version is rejected with an error that names the unsupported level.
 func TestALevelThatIsNotKnownIsRefused(t *testing.T) {
 	refused := func(err error) {
 		t.Helper()
@@ -53,7 +53,7 @@ func TestALevelThatIsNotKnownIsRefused(t *testing.T) {
 	}
 }
 
-// A snapshot that is encoded while entries are applied has the level that was on when it was taken.
+// A copy-on-write snapshot keeps the level that was enabled when it was taken.
 func TestAFrozenSnapshotHasItsLevel(t *testing.T) {
 	s := seedState(t)
 	want := s.AppendSnapshot(nil)

@@ -5,25 +5,25 @@ import (
 	"sort"
 )
 
-// list is a list of runs in the order of their numbers: a queue's unsettled messages, by
-// sequence number, or its pending dead letters, by the numbers they got as such.
+// list is an ordered list of runs. It holds either a queue's unsettled messages, by sequence number, or its pending
+// dead letters, by dead letter number.
 type list struct {
-	chunks   []*chunk // none is empty; at gives those that have to be looked at
-	opened   *opened  // nil: none was
-	spare    *chunk   // an empty one, for the next message
+	chunks   []*chunk // no chunk is empty; use at to access a chunk's runs
+	opened   *opened  // nil until a chunk is unpacked
+	spare    *chunk   // an empty chunk, kept for reuse
 	messages uint64
-	kinds    kinds // of runs
+	kinds    kinds
 	owned    ownedBytes
 
-	read  position // where reading was last
-	write position // where settling was last
+	read  position // position of the last read
+	write position // position of the last settlement
 }
 
-// position is a run's place. Removals move runs, so a kept one is only a hint.
+// position locates a run. Removals shift runs, so a saved position is only a hint.
 type position struct{ chunk, run int }
 
-// seek moves p to the first run that ends at seq or behind it; false when there is none.
-// It tries where p was, the run behind that, and the front, before it searches.
+// seek moves p to the first run that ends at or after seq, and reports whether there is one. It tries the current
+// position, the next run and the first run before it searches.
 func (l *list) seek(seq uint64, p *position) bool {
 	if n := len(l.chunks); n == 0 || l.chunks[n-1].last() < seq {
 		return false
@@ -52,7 +52,7 @@ func (l *list) behind(p position) position {
 	return position{p.chunk + 1, 0}
 }
 
-// isAt says whether p is where seek(seq) ends.
+// isAt reports whether p is the position that seek(seq) would find.
 func (l *list) isAt(p position, seq uint64) bool {
 	if p.chunk >= len(l.chunks) || p.run >= l.chunks[p.chunk].size() ||
 		l.chunks[p.chunk].last() < seq || (p.chunk > 0 && l.chunks[p.chunk-1].last() >= seq) {
@@ -62,7 +62,7 @@ func (l *list) isAt(p position, seq uint64) bool {
 	return runs[p.run].last() >= seq && (p.run == 0 || runs[p.run-1].last() < seq)
 }
 
-// push appends a run; its numbers are already given.
+// push appends a run whose numbers are already assigned.
 func (l *list) push(r run, x *extra) {
 	n := len(l.chunks)
 	if n == 0 || l.chunks[n-1].size() >= chunkRuns {
@@ -83,15 +83,15 @@ func (l *list) push(r run, x *extra) {
 	l.owned.add(x, r.bytes)
 }
 
-// extend appends a run, to the last one if it goes on with that and is like it. Only runs that
-// the same entry made may become one: what others have become like depends on a replica's restarts.
+// extend appends a run, merging it into the last run if they are contiguous and have equal attributes. Only runs from
+// the same entry are merged, because the representation of older runs depends on when the replica restarted.
 func (l *list) extend(r run, x *extra) {
 	if n := len(l.chunks); n > 0 {
 		c := l.at(n - 1)
 		i := len(c.runs) - 1
 		last := &c.runs[i]
 		if last.index == r.index && last.at == r.at && last.ordinal+last.count == r.ordinal && last.first+uint64(last.count) == r.first && x.like(c.extra(i)) {
-			last.count += r.count // nothing of it can be settled yet
+			last.count += r.count // none of its messages can be settled yet
 			last.live += r.count
 			last.bytes = clamp32(uint64(last.bytes) + uint64(r.bytes))
 			l.messages += uint64(r.count)
@@ -105,13 +105,13 @@ func (l *list) extend(r run, x *extra) {
 // lastRun is the last run of a list that is not empty.
 func (l *list) lastRun() *run { return l.chunks[len(l.chunks)-1].end() }
 
-// settle finishes with the messages of one range, in O(runs that it meets).
+// settle removes the messages in r. Its cost is linear in the number of runs that overlap r.
 func (l *list) settle(r Range, total *removed) {
 	if r.First > r.Last || !l.seek(r.First, &l.write) {
 		return
 	}
 	messages := total.messages
-	from, to := 0, 0 // chunks that became empty; they are neighbours
+	from, to := 0, 0 // the contiguous range of chunks that became empty
 	run := l.write.run
 	for i := l.write.chunk; i < len(l.chunks); i++ {
 		if p := l.chunks[i].packed; p != nil && p.first > r.Last {
@@ -136,8 +136,8 @@ func (l *list) settle(r Range, total *removed) {
 	l.messages -= total.messages - messages
 }
 
-// removeChunks drops empty chunks, moving the shorter side: a queue that is consumed behind
-// one message which is held for long must not move all its chunks for each that it finishes.
+// removeChunks drops empty chunks by shifting the shorter side of the slice. Otherwise one long-unacknowledged message
+// at the head would make every removal shift all chunks.
 func (l *list) removeChunks(from, to int) {
 	if c := l.chunks[to-1]; cap(c.runs) <= spareRuns {
 		c.extras = nil
@@ -158,8 +158,7 @@ func (l *list) removeChunks(from, to int) {
 	}
 }
 
-// runsIn calls visit for each run that has messages in the range, with the part of the range
-// that lies in it. Visit must not add or remove runs.
+// runsIn calls visit for each run that overlaps r, with the bounds of the overlap. visit must not add or remove runs.
 func (l *list) runsIn(r Range, visit func(c *chunk, i int, first, last uint64)) {
 	if r.First > r.Last || !l.seek(r.First, &l.write) {
 		return

@@ -7,10 +7,12 @@ import (
 	"sort"
 )
 
-// LiveEntries calls yield for each entry of [first, last] that holds an unsettled or scheduled message or a
-// pending dead letter, ascending, with their ordinals, ascending and none twice, in a slice that
-// is used again; yield ends the call with false. It costs O(queues that hold any + runs of
-// dead letters), and what it yields; callers who hold a lock ask for few entries at a time.
+// LiveEntries calls yield, in index order, for each entry in [first, last] that holds an unsettled message, a scheduled
+// message or a pending dead letter. The ordinals are sorted and unique, and their slice is reused between calls.
+// Iteration stops when yield returns false.
+//
+// It costs O(nonempty queues + dead letter runs + results). Callers that hold a lock should request few entries at a
+// time.
 func (s *State) LiveEntries(first, last uint64, yield func(index uint64, ordinals []uint32) bool) {
 	found := s.stretches(first, last)
 	byIndex.Init(&found)
@@ -36,7 +38,7 @@ func (s *State) LiveEntries(first, last uint64, yield func(index uint64, ordinal
 	}
 }
 
-// ascend holds for numbers of which none is there twice.
+// ascend is a comparison under which only strictly increasing numbers count as sorted.
 func ascend(a, b uint32) int {
 	if a == b {
 		return -1
@@ -44,9 +46,9 @@ func ascend(a, b uint32) int {
 	return cmp.Compare(a, b)
 }
 
-// stretch is where reading a queue's runs, or one run of dead letters, is.
+// stretch is a cursor over a queue's runs, or over a single run of dead letters.
 type stretch struct {
-	list  *list // nil: a dead letter's run, which is alone
+	list  *list // nil for a single run of dead letters
 	at    position
 	chunk *chunk
 	index uint64
@@ -54,8 +56,8 @@ type stretch struct {
 	schedule *schedule // if set, at is a position in its pages, and list and chunk are nil
 }
 
-// stretches finds the first run of each queue in [first, last], and all of dead letters, which are
-// in the order of their deaths.
+// stretches returns a cursor at each queue's first run in [first, last]. Each run of dead letters gets its own cursor,
+// because dead letters are not in log order.
 func (s *State) stretches(first, last uint64) stretches {
 	found := s.txs.stretches(first, last)
 	for _, q := range s.holding {
@@ -76,7 +78,7 @@ func (s *State) stretches(first, last uint64) stretches {
 	return found
 }
 
-// from is the first run of an entry from first on; the list is in the order of the log.
+// from returns a cursor at the first run whose entry index is at least first. The list must be in log order.
 func (l *list) from(first uint64) (stretch, bool) {
 	at := sort.Search(len(l.chunks), func(i int) bool { return l.chunks[i].end().index >= first })
 	if at == len(l.chunks) {
@@ -87,7 +89,7 @@ func (l *list) from(first uint64) (stretch, bool) {
 	return stretch{list: l, at: position{at, run}, chunk: c, index: c.runs[run].index}, true
 }
 
-// next goes on to the queue's next run, if that is of an entry up to last.
+// next advances to the queue's next run, if its entry index is at most last.
 func (s *stretch) next(last uint64) bool {
 	if s.schedule != nil {
 		return s.nextScheduled(last)
@@ -104,7 +106,7 @@ func (s *stretch) next(last uint64) bool {
 	return s.index <= last
 }
 
-// ordinals appends those of the run's unsettled messages.
+// ordinals appends the ordinals of the run's unsettled messages.
 func (s *stretch) ordinals(ordinals []uint32) []uint32 {
 	if s.schedule != nil {
 		return append(ordinals, s.scheduledRecord().ordinal)
@@ -121,7 +123,7 @@ func (s *stretch) ordinals(ordinals []uint32) []uint32 {
 	return ordinals
 }
 
-// stretches is a heap by index.
+// stretches is a heap of cursors, ordered by entry index.
 type stretches []stretch
 
 func (s stretches) Len() int           { return len(s) }

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// liveRefs are the ordinals of all that a reader can come upon, by entry.
+// liveRefs returns the ordinals of all readable messages, by entry index.
 func liveRefs(s *State) map[uint64][]uint32 {
 	refs := map[uint64][]uint32{}
 	for id := range s.Queues() {
@@ -36,7 +36,7 @@ func liveRefs(s *State) map[uint64][]uint32 {
 	return refs
 }
 
-// checkLive compares LiveEntries of [first, last] with what can be read.
+// checkLive compares LiveEntries for [first, last] with liveRefs.
 func checkLive(t rapid.TB, s *State, first, last uint64) {
 	t.Helper()
 	for _, q := range s.holding {

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// model is the naive queue group: every message by itself.
+// model is a naive reference implementation of State that stores each message separately.
 type model struct {
 	captures []captured
 
@@ -26,12 +26,12 @@ type model struct {
 type modelQueue struct {
 	settings    Settings
 	live        map[uint64]modelMessage
-	lives       []modelLife // of its group, in which it had the queue
+	lives       []modelLife // the recovery epochs in which the queue existed
 	mark        uint64
 	sealed      bool
 	held        Held
 	dead        map[uint64]DeadLetter
-	corpses     map[uint64]modelMessage // what they were, by their numbers
+	corpses     map[uint64]modelMessage // the original messages, by dead letter number
 	died        uint64                  // dead letters so far
 	unaccounted bool                    // Bytes is not exact until the queue is empty
 	producers   map[ProducerID]*modelProducer
@@ -65,14 +65,14 @@ func (q *modelQueue) duplicate(s *Stamp, at time.Time) bool {
 	return s.Number < p.floor || p.stored[s.Number]
 }
 
-// modelLife is the numbers that messages got in one life.
+// modelLife is the range of sequence numbers assigned in one recovery epoch.
 type modelLife struct{ first, next uint64 }
 
 type modelMessage struct {
 	ref      Ref
 	body     uint64
 	sized    bool // the queue remembers its size
-	passed   bool // on by another queue
+	passed   bool // forwarded by another queue
 	returned uint32
 	failed   uint32
 	at       time.Time
@@ -85,7 +85,7 @@ func newModel() *model {
 	return &model{queues: map[ID]*modelQueue{}, sessions: map[uint64]progress{}, level: level.First}
 }
 
-// queue is made when it is not there.
+// queue returns a queue, creating it if necessary.
 func (m *model) queue(id ID) *modelQueue {
 	q := m.queues[id]
 	if q == nil {
@@ -96,7 +96,7 @@ func (m *model) queue(id ID) *modelQueue {
 	return q
 }
 
-// publish appends what the batch was built from: bodies by arrival, queues by arrival.
+// publish applies a batch, given as the original messages in arrival order.
 func (m *model) publish(index uint64, at time.Time, s Session, seq uint64, sent []sentMessage, ordinals []uint32) Answer {
 	p := m.sessions[s.Incarnation]
 	if s.Epoch < p.epoch {
@@ -160,7 +160,7 @@ func (q *modelQueue) bytes() (n uint64) {
 	return n
 }
 
-// waiting are the dead letters that count: all, once the first has been pending for a second.
+// waiting returns the dead letters that count toward the limits: all of them, once the oldest has been pending for 1 s.
 func (q *modelQueue) waiting(at time.Time) (n, bytes int64) {
 	if len(q.dead) == 0 || at.Before(q.dead[slices.Min(slices.Collect(maps.Keys(q.dead)))].Died.Add(time.Second)) {
 		return 0, 0
@@ -180,7 +180,7 @@ func (q *modelQueue) overflows(sm sentMessage, letters, letterBytes int64) bool 
 	return (s.MaxLength.Set && int64(ready)+letters+1 > s.MaxLength.N) || (s.MaxLengthBytes.Set && bytes+int64(sm.size) > s.MaxLengthBytes.N)
 }
 
-// take says whether the publisher is told that its message was taken.
+// take offers a message to the queue and reports whether it is confirmed.
 func (q *modelQueue) take(sm sentMessage, ref Ref, at time.Time) bool {
 	msg := modelMessage{ref: ref, body: uint64(sm.size), at: at, ttl: sm.ttl, sized: q.settings.MaxLengthBytes.Set, passed: sm.passed}
 	if q.settings.MaxPriority > 0 || q.settings == (Settings{}) {
@@ -214,7 +214,7 @@ func (q *modelQueue) take(sm sentMessage, ref Ref, at time.Time) bool {
 
 func (q *modelQueue) next() uint64 { return q.lives[len(q.lives)-1].next }
 
-// came is how many messages were ever numbered.
+// came returns the number of messages ever enqueued.
 func (q *modelQueue) came() (n uint64) {
 	for _, life := range q.lives {
 		n += life.next - life.first
@@ -222,7 +222,7 @@ func (q *modelQueue) came() (n uint64) {
 	return n
 }
 
-// renew numbers what comes next as that of another life, where the count goes on.
+// renew starts a new recovery epoch. The message count carries over.
 func (q *modelQueue) renew(life uint64) {
 	if life > q.next()>>epochShift {
 		next := life<<epochShift + q.came() + 1
@@ -249,7 +249,7 @@ func (q *modelQueue) remove(seqs []uint64) uint64 {
 	return uint64(len(seqs))
 }
 
-// guess notes that the state has to find out itself how many bytes go.
+// guess records that the state has to estimate the size of the removed messages.
 func (q *modelQueue) guess() {
 	for _, msg := range q.live {
 		q.unaccounted = q.unaccounted || !msg.sized
@@ -489,7 +489,7 @@ func (want *modelQueue) check(t rapid.TB, q *Queue) {
 	checkShape(t, q)
 }
 
-// full is a live message as After gives it.
+// full returns the Item that After should return for a live message.
 func (q *modelQueue) full(seq uint64) Item {
 	msg := q.live[seq]
 	it := q.item(seq, msg)
@@ -522,7 +522,7 @@ func (want *modelQueue) checkDead(t rapid.TB, q *Queue) {
 		}
 		for _, got := range page {
 			w := want.dead[numbers[0]]
-			w.Failed = want.item(0, want.corpses[numbers[0]]).Failed // as the settings are now
+			w.Failed = want.item(0, want.corpses[numbers[0]]).Failed // depends on the current settings
 			if !got.At.Equal(w.At) || !got.Died.Equal(w.Died) {
 				t.Fatalf("queue %d: dead letter %+v, want %+v", q.ID(), got, w)
 			}
@@ -538,7 +538,7 @@ func (want *modelQueue) checkDead(t rapid.TB, q *Queue) {
 	}
 }
 
-// checkShape checks what the run lists promise themselves.
+// checkShape checks the invariants of the run lists.
 func checkShape(t rapid.TB, q *Queue) {
 	t.Helper()
 	q.list.checkShape(t)

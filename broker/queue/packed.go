@@ -1,36 +1,35 @@
 package queue
 
-// A long backlog of messages that came one at a time has a run for each. So chunks are packed, to about
-// a quarter, while nobody looks at them: but the newest ones, and the few that were looked at last. It is
-// a matter of memory alone: a chunk that list.at returns has its runs, as if they had always been there.
-// Chunks with extras stay as they are.
+// A backlog of messages published one at a time has one run per message. To save memory, idle chunks are packed to
+// about a quarter of their size. The newest chunks, the most recently used ones and those with extras stay unpacked.
+// Packing is transparent: list.at unpacks a chunk before returning it.
 
 var (
-	chunkRuns = 64 // tests have smaller ones
-	newChunks = 16 // of a list, which are not packed: short queues never are
+	chunkRuns = 64 // tests use smaller chunks
+	newChunks = 16 // number of newest chunks left unpacked, so short queues are never packed
 )
 
-// openChunks is how many others are kept open: messages are read ahead of where they are settled.
+// openChunks is the number of older chunks kept unpacked. Several are needed because reads run ahead of settlements.
 const openChunks = 4
 
-// opened are the chunks that were opened last, in turn.
+// opened is a ring of the most recently unpacked chunks.
 type opened struct {
 	chunks [openChunks]*chunk
 	turn   int
 }
 
-// packed are the runs of a chunk, one after the other as in a snapshot.
+// packed holds the runs of a chunk in the snapshot encoding.
 type packed struct {
 	runs     []byte
 	size     int
 	first    uint64 // sequence number
 	messages uint64
-	newest   int64 // when the newest entry was appended: leaders' clocks differ
+	newest   int64 // the latest append time, which may not be the tail's because leaders' clocks differ
 	tail     run   // the last run
 }
 
-// at returns a chunk to be looked at or changed. It may pack another one, whose runs must not be asked for without
-// another call.
+// at returns chunk i, unpacked. It may pack another chunk, so the runs of a chunk returned earlier must not be used
+// without calling at again.
 func (l *list) at(i int) *chunk {
 	if c := l.chunks[i]; c.packed == nil {
 		return c
@@ -52,7 +51,7 @@ func (l *list) open(i int) *chunk {
 	return c
 }
 
-// pack puts the runs away, if it can.
+// pack encodes the chunk's runs, unless any of them has an extra.
 func (c *chunk) pack() {
 	if c.packed != nil || len(c.runs) == 0 {
 		return
@@ -92,11 +91,11 @@ func (c *chunk) unpack() {
 	c.packed = nil
 }
 
-// packedRun reads what appendRun wrote in memory.
+// packedRun decodes one run of a packed chunk.
 func (r *reader) packedRun(before *run) run {
 	v, _, err := r.run(before, false)
 	if err != nil {
-		panic("queue: a packed run is malformed") // nobody else has written it
+		panic("queue: a packed run is malformed") // only pack writes these bytes
 	}
 	return v
 }
@@ -108,7 +107,7 @@ func (p *packed) append(dst []byte, before *run) []byte {
 	return append(appendRun(dst, &first, before, nil, false), r.b...)
 }
 
-// size is how many runs there are.
+// size returns the number of runs.
 func (c *chunk) size() int {
 	if c.packed != nil {
 		return c.packed.size
@@ -116,7 +115,7 @@ func (c *chunk) size() int {
 	return len(c.runs)
 }
 
-// end is the last run.
+// end returns the last run.
 func (c *chunk) end() *run {
 	if c.packed != nil {
 		return &c.packed.tail

@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// smaller has queues packed that are short, until the test ends.
+// smaller shrinks chunks for the duration of the test, so that short queues are packed too.
 func smaller(t testing.TB, runs, unpacked int) {
 	before := [2]int{chunkRuns, newChunks}
 	t.Cleanup(func() { chunkRuns, newChunks = before[0], before[1] })
 	chunkRuns, newChunks = runs, unpacked
 }
 
-// A backlog of messages that came one at a time, each at its time, costs a few bytes for each.
+// Messages published one at a time, with distinct timestamps, take only a few bytes each.
 func TestMessagesThatComeAloneCostLittle(t *testing.T) {
 	const n = 500_000
 	heap := func() uint64 {
@@ -45,7 +45,7 @@ func TestMessagesThatComeAloneCostLittle(t *testing.T) {
 	}
 }
 
-// What is asked of many messages at once is the same whichever chunks are packed.
+// Range queries return the same results whichever chunks are packed.
 func TestCountsOfPackedChunks(t *testing.T) {
 	smaller(t, 4, 1)
 	q := backlog(t, 100, 1).Queue(1)

@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// publishBatch is a publish batch taken apart as far as its outline.
+// publishBatch is a publish batch split into its top-level parts.
 type publishBatch struct {
 	batch    []byte
 	trailer  int    // where the messages end
 	offsets  []byte // u32 each, by ordinal
-	sections reader // from the count of sections on
+	sections reader // positioned at the section count
 }
 
 // openPublish opens a publish batch, or the one inside a mixed batch.
@@ -51,7 +51,7 @@ func (p *publishBatch) offset(ordinal uint32) int {
 	return int(binary.LittleEndian.Uint32(p.offsets[4*int(ordinal):]))
 }
 
-// command reads what Apply needs, which is the trailer and not the messages.
+// command decodes the header and trailer into a Publish, without reading the messages.
 func (p *publishBatch) command() (Publish, error) {
 	head := reader{b: p.batch[2:publishHead]}
 	c := Publish{Session: Session{Incarnation: head.u64(), Epoch: head.u64()}, Seq: head.u64(), batch: p.batch}
@@ -94,8 +94,8 @@ func (s *Section) setFlags(flags byte) {
 	s.Checked = flags&hasChecks != 0
 }
 
-// queueIDs appends the ids of one section: at least one, ascending, none twice, none 0.
-// The room in ids is what the sections' bytes can hold at most.
+// queueIDs appends the queue IDs of one section: at least one, nonzero and strictly ascending. The capacity of ids must
+// be the most IDs that the encoded sections could hold.
 func (r *reader) queueIDs(ids []ID) ([]ID, error) {
 	n := r.count32(8)
 	if r.bad || n == 0 || n > cap(ids)-len(ids) {
@@ -113,7 +113,7 @@ func (r *reader) queueIDs(ids []ID) ([]ID, error) {
 	return ids, nil
 }
 
-// ordinals are those of all its messages.
+// ordinals returns the ordinals of all messages in the batch.
 func (c *Publish) ordinals() []uint32 {
 	var list []uint32
 	for _, s := range c.Sections {
@@ -124,7 +124,7 @@ func (c *Publish) ordinals() []uint32 {
 	return list
 }
 
-// MessageCount is how many messages the publish batch holds.
+// MessageCount returns the number of messages in a publish batch.
 func MessageCount(batch []byte) (int, error) {
 	p, err := openPublish(batch)
 	return p.count(), err
@@ -165,17 +165,17 @@ func (r *MessageReader) Read(batch []byte, ordinal uint32) (Message, error) {
 	return raw.Message, nil
 }
 
-// rawMessage is a message whose strings are still bytes of the batch.
+// rawMessage is a message whose strings are still slices of the batch.
 type rawMessage struct {
 	Message
 	exchange, key []byte
 	stamp         []byte // encoded; nil if there is none
 	check         []byte // the encoded DuplicateCheck; nil if there is none
 	flags         byte
-	end           int // where the next one begins in the batch
+	end           int // offset of the next message in the batch
 }
 
-// whole is the message with strings of its own.
+// whole returns the Message, with its strings copied out of the batch.
 func (m *rawMessage) whole() Message {
 	m.Exchange, m.RoutingKey = string(m.exchange), string(m.key)
 	return m.Message
@@ -237,7 +237,7 @@ func (m *rawMessage) parse(b []byte) (ok bool) {
 	return !r.bad
 }
 
-// keys reads routing keys. Each takes a byte at least, so that a count costs no more than its batch.
+// keys reads routing keys. Each takes at least one byte, so the batch size bounds the count.
 func (r *reader) keys() []string {
 	n := r.uvarint()
 	if n == 0 || n > uint64(len(r.b)) {
@@ -254,9 +254,8 @@ func (r *reader) keys() []string {
 	return keys
 }
 
-// Verify checks a batch to its last byte: that every message can be read and that the
-// sections tell the truth about them. A leader does it before it proposes a batch that
-// came from elsewhere, for what is committed must be readable for ever.
+// Verify fully validates a batch: every message must decode and match its section. A leader calls it before proposing a
+// batch received from elsewhere, because committed entries must always be readable.
 func Verify(batch []byte) error {
 	commands, err := Decode(batch)
 	if err != nil || batch[1] == kindControl {
@@ -286,7 +285,7 @@ func Verify(batch []byte) error {
 	return nil
 }
 
-// verifySection returns how many bytes the section's messages take.
+// verifySection validates a section and returns the encoded size of its messages.
 func (p *publishBatch) verifySection(s Section) (int, error) {
 	var (
 		total  int

@@ -5,9 +5,8 @@ import (
 	"time"
 )
 
-// Queue is one queue of a State: which of its messages are unsettled and where they lie.
-// It belongs to its State and is as little safe for concurrent use; its reading methods
-// remember where they were, so they count as uses too.
+// Queue is one queue of a State. It tracks the unsettled messages and their log positions. Like its State, it is not
+// safe for concurrent use. That includes reads, which update a cached position.
 type Queue struct {
 	id       ID
 	settings Settings
@@ -21,7 +20,7 @@ type Queue struct {
 
 	list             // unsettled messages
 	dead      list   // pending dead letters
-	deadBytes uint64 // of their bodies together, as exact as bytes
+	deadBytes uint64 // total body size of the dead letters; may be an estimate, see Bytes
 	died      uint64 // the number of the last dead letter, pending or not
 
 	producers *producers // nil if there are none
@@ -34,27 +33,27 @@ type Queue struct {
 	modified modifications
 	counts   *counts // of its ledger; nil while all are zero
 
-	place           int    // in State.holding, from 1; 0: it is not there
-	touched         uint64 // the Apply that touched it last
+	place           int    // 1-based index in State.holding, or 0 if absent
+	touched         uint64 // State.applies when the queue was last touched
 	deadLetterApply uint64 // the last Apply that dead-lettered messages
 	fresh           uint64 // the number of the first message that it dead-lettered
 }
 
 func newQueue(id ID) *Queue { return &Queue{id: id, next: 1} }
 
-// ID is the queue's name.
+// ID returns the queue's ID.
 func (q *Queue) ID() ID { return q.id }
 
-// Settings are what Configure said last.
+// Settings returns the queue's current settings.
 func (q *Queue) Settings() Settings { return q.settings }
 
-// Sealed says whether the queue refuses further messages.
+// Sealed reports whether the queue is sealed for deletion and accepts no messages.
 func (q *Queue) Sealed() bool { return q.sealed }
 
 // NextSeq is the sequence number that the next message gets; the first is 1.
 func (q *Queue) NextSeq() uint64 { return q.next }
 
-// markTo moves the mark: see Mark.
+// markTo applies a Mark command.
 func (q *Queue) markTo(m moment, c Mark) {
 	switch c.Term {
 	case 0:
@@ -64,22 +63,21 @@ func (q *Queue) markTo(m moment, c Mark) {
 	}
 }
 
-// Mark is the number up to which messages may have been delivered already.
+// Mark returns the highest sequence number that may already have been delivered.
 func (q *Queue) Mark() uint64 { return q.mark }
 
-// Messages is how many are unsettled.
+// Messages returns the number of unsettled messages.
 func (q *Queue) Messages() uint64 { return q.messages }
 
-// Bytes is the size of the unsettled messages' bodies together. After a purge that kept
-// some messages, and where messages died of a delivery limit, it is an estimate, until the
-// queue is next empty; but not in a queue with a limit of bytes.
+// Bytes returns the total body size of the unsettled messages. It is exact in a queue with a byte limit. In other
+// queues, a partial purge or a removal by the delivery limit makes it an estimate until the queue is next empty.
 func (q *Queue) Bytes() uint64 { return q.bytes }
 
-// Timed says whether a message in the queue has a time to live of its own. It may stay true
-// for a while after the last of them has gone.
+// Timed reports whether any message in the queue has its own TTL. It may stay true for a while after the last such
+// message is removed.
 func (q *Queue) Timed() bool { return q.kinds.timed > 0 && !q.settings.Stream && !q.settings.Ageless }
 
-// Ranked says whether messages in the queue may have different priorities, in the way of Timed.
+// Ranked reports whether the queue's messages may differ in priority. Like Timed, it may stay true for a while.
 func (q *Queue) Ranked() bool {
 	mixed := q.settings.DefaultPriority > 0 && q.kinds.zero > 0 && q.kinds.plain > 0
 	return q.settings.MaxPriority > 0 && (q.kinds.ranked > 0 || mixed)
@@ -116,7 +114,7 @@ func (q *Queue) item(it *Item, c *chunk, i int, seq uint64) {
 	it.At = time.Unix(0, r.at)
 	ttl, priority := uint64(0), uint16(0)
 	if q.settings.Stream {
-		return // what its messages brought along before that was known means nothing
+		return // ignore attributes that were recorded before the queue was known to be a stream
 	}
 	it.Modification = q.modified.bySeq[seq]
 	it.Delivered = q.restored != nil && seq <= q.restored.delivered
@@ -143,8 +141,8 @@ func (q *Queue) failures(x *extra, o uint32) uint32 {
 	return returned - min(returned, x.detail().failed.get(o))
 }
 
-// deadline is when a message ends that was published at that time with this ttl, in the
-// encoding of details; zero when nobody will live to see it.
+// deadline returns the expiry time of a message, given its publish time and its TTL as encoded in details.ttls. It
+// returns zero if the message never expires or the time would overflow.
 func (q *Queue) deadline(at int64, ttl uint64) time.Time {
 	least := uint64(math.MaxUint64)
 	if ttl > 0 {
@@ -159,8 +157,8 @@ func (q *Queue) deadline(at int64, ttl uint64) time.Time {
 	return time.Unix(0, at+int64(least))
 }
 
-// oldest is the lowest entry index that the queue needs: its first run's, or a dead letter's,
-// which are in the order of their deaths.
+// oldest returns the lowest entry index that the queue needs. It scans all dead letters, because they are not in log
+// order.
 func (q *Queue) oldest() (index uint64, ok bool) {
 	if len(q.chunks) > 0 {
 		index, ok = q.at(0).runs[0].index, true
@@ -180,14 +178,14 @@ func (q *Queue) oldest() (index uint64, ok bool) {
 
 func clamp32(v uint64) uint32 { return uint32(min(v, math.MaxUint32)) }
 
-// requeue counts a return for the unsettled messages of one range.
+// requeue increments the requeue count of the unsettled messages in r.
 func (q *Queue) requeue(r Range, failed bool) (n uint64) {
-	failed = failed && q.settings.Quorum // every return counts in others
+	failed = failed && q.settings.Quorum // in other queue types every requeue counts as a failure
 	q.runsIn(r, func(c *chunk, i int, first, last uint64) { n += c.requeue(i, first, last, failed) })
 	return n
 }
 
-// spend takes the bytes of settled messages off the queue's account.
+// spend subtracts the size of settled messages from the queue's byte count.
 func (q *Queue) spend(bytes uint64) {
 	q.bytes -= min(bytes, q.bytes)
 	if q.messages == 0 {

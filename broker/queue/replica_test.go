@@ -24,7 +24,7 @@ type script struct {
 
 func (s *script) queue() ID { return ID(rapid.IntRange(1, 4).Draw(s.t, "queue")) }
 
-// number is that of a message, or near one.
+// number draws a sequence number in or near the queue's range.
 func (s *script) number(id ID, label string) uint64 {
 	life := modelLife{1, 1}
 	if q := s.model.queues[id]; q != nil {
@@ -57,8 +57,8 @@ func drawLimit(t *rapid.T, name string, most int64) Limit {
 	return Limit{}
 }
 
-// settings are drawn within what does not change in a queue's life: queue 2 is a quorum queue,
-// 3 refuses by bytes, 4 has priorities and delays.
+// settings draws random settings, keeping each queue's immutable ones: queue 2 is a quorum queue, queue 3 rejects
+// publishes by size, and queue 4 has priorities and delays.
 func (s *script) settings(id ID) Settings {
 	t := s.t
 	c := Settings{
@@ -115,7 +115,7 @@ func (s *script) command() Command {
 	case 10:
 		return Purge{Queue: id, Through: s.number(id, "through"), Keep: s.ranges(id)}
 	case 11:
-		if id == 3 { // it would be made anew by a message, before its limit
+		if id == 3 { // a publish would re-create it without its limit
 			return Unseal{Queue: id}
 		}
 		return Forget{Queue: id}
@@ -146,7 +146,7 @@ func (s *script) stamp() *Stamp {
 	}
 }
 
-// publish draws a batch: encoded, and as the model takes it.
+// publish draws a batch and returns it both encoded and as input for the model.
 func (s *script) publish() (batch []byte, session Session, seq uint64, sent []sentMessage, ordinals []uint32) {
 	session = Session{Incarnation: rapid.Uint64Range(1, 2).Draw(s.t, "incarnation"), Epoch: rapid.Uint64Range(1, 2).Draw(s.t, "epoch")}
 	if p := s.model.sessions[session.Incarnation]; p.epoch == session.Epoch {
@@ -275,7 +275,7 @@ func TestReplicasAgree(t *testing.T) {
 	})
 }
 
-// addedUp is what Totals should be.
+// addedUp computes the expected Totals.
 func addedUp(s *State) (t Totals) {
 	for id := range s.Queues() {
 		q := s.Queue(id)
@@ -292,7 +292,7 @@ func addedUp(s *State) (t Totals) {
 	return t
 }
 
-// scriptTerm is that of all entries.
+// scriptTerm is the term of every generated entry.
 const scriptTerm = 7
 
 func decoded(t rapid.TB, index uint64, at time.Time, batch []byte) Entry {

@@ -5,17 +5,17 @@ import (
 	"slices"
 )
 
-// run is a stretch of consecutive messages of one queue inside one entry. Its first and
-// its last message are unsettled, always: settling from either end shortens it, so that
-// settling in order needs no bitmap. It holds no pointer, to cost the collector nothing.
+// run is a range of consecutive messages of one queue within one entry. Its first and last messages are always
+// unsettled: settling at either end shortens the run, so in-order settlement needs no bitmap. It holds no pointers, so
+// the garbage collector does not scan it.
 type run struct {
-	index   uint64 // of the entry
+	index   uint64 // log entry index
 	at      int64  // when the entry was appended, Unix nanoseconds
 	first   uint64 // sequence number of the first message
-	ordinal uint32 // of the first message, in its batch
-	count   uint32 // messages from the first to the last
-	live    uint32 // unsettled ones among them
-	bytes   uint32 // of their bodies: exact until the first is settled, a fair share from then on
+	ordinal uint32 // the first message's ordinal in its batch
+	count   uint32 // number of messages, including settled ones
+	live    uint32 // number of unsettled messages
+	bytes   uint32 // body size of the unsettled messages; a proportional estimate once any is settled
 }
 
 func (r *run) last() uint64 { return r.first + uint64(r.count) - 1 }
@@ -39,14 +39,14 @@ func mask(w, from, to uint32) uint64 {
 	return m
 }
 
-// set puts [from, to) in.
+// set adds [from, to) to the set.
 func (b bitmap) set(from, to uint32) {
 	for w := from / 64; w < uint32(len(b)) && w*64 < to; w++ {
 		b[w] |= mask(w, from, to)
 	}
 }
 
-// missing counts those of [from, to) that are not in.
+// missing counts the clear bits in [from, to).
 func (b bitmap) missing(from, to uint32) (n uint32) {
 	for w := from / 64; w < uint32(len(b)) && w*64 < to; w++ {
 		n += uint32(bits.OnesCount64(mask(w, from, to) &^ b[w]))
@@ -54,7 +54,7 @@ func (b bitmap) missing(from, to uint32) (n uint32) {
 	return n
 }
 
-// nextMissing is the lowest number from i on that is not in; there must be one.
+// nextMissing returns the first clear bit at or after i, which must exist.
 func (b bitmap) nextMissing(i uint32) uint32 {
 	w := i / 64
 	free := ^b[w] & (^uint64(0) << (i % 64))
@@ -65,7 +65,7 @@ func (b bitmap) nextMissing(i uint32) uint32 {
 	return w*64 + uint32(bits.TrailingZeros64(free))
 }
 
-// next is the lowest number of [i, end) that is in, or end.
+// next returns the first set bit in [i, end), or end.
 func (b bitmap) next(i, end uint32) uint32 {
 	for w := i / 64; w < uint32(len(b)) && w*64 < end; w++ {
 		if in := b[w] & mask(w, i, end); in != 0 {
@@ -75,7 +75,7 @@ func (b bitmap) next(i, end uint32) uint32 {
 	return end
 }
 
-// previousMissing is the highest number up to i that is not in; there must be one.
+// previousMissing returns the last clear bit at or before i, which must exist.
 func (b bitmap) previousMissing(i uint32) uint32 {
 	w := i / 64
 	free := ^b[w] & (^uint64(0) >> (63 - i%64))
@@ -86,17 +86,17 @@ func (b bitmap) previousMissing(i uint32) uint32 {
 	return w*64 + 63 - uint32(bits.LeadingZeros64(free))
 }
 
-// chunk is a short list of runs, so that removing one in the middle of a long queue moves
-// little. Runs are in the order of their sequence numbers.
+// chunk is a short list of runs in sequence order. Chunking makes it cheap to remove a run from the middle of a long
+// queue.
 type chunk struct {
 	runs   []run
 	extras []*extra // nil, or one for each run
-	packed *packed  // nil, or what stands for the runs: see list.at
+	packed *packed  // replaces runs while the chunk is packed; see list.at
 }
 
 const (
-	spareRuns  = 8 // an empty chunk is kept for the queue's next message if it is no larger
-	sparseness = 4 // a chunk whose room is so many times its runs gives room back
+	spareRuns  = 8 // maximum capacity of an empty chunk that is kept for reuse
+	sparseness = 4 // a chunk shrinks when its capacity is this many times its length
 )
 
 func (c *chunk) last() uint64 { return c.end().last() }
@@ -117,7 +117,7 @@ func (c *chunk) push(r run, x *extra) {
 	}
 }
 
-// extra returns what run i has of it, or nil.
+// extra returns the extra of run i, or nil.
 func (c *chunk) extra(i int) *extra {
 	if c.extras == nil {
 		return nil
@@ -125,7 +125,7 @@ func (c *chunk) extra(i int) *extra {
 	return c.extras[i]
 }
 
-// needExtra returns it to be changed, made if need be.
+// needExtra returns a modifiable extra for run i, creating it if necessary.
 func (c *chunk) needExtra(i int) *extra {
 	if c.extras == nil {
 		c.extras = make([]*extra, len(c.runs), cap(c.runs))
@@ -139,14 +139,14 @@ func (c *chunk) needExtra(i int) *extra {
 	return c.extras[i]
 }
 
-// removed is what settling took away.
+// removed counts the messages and bytes that a settlement removed.
 type removed struct {
 	messages uint64
-	bytes    uint64 // by the runs' accounts
+	bytes    uint64 // based on run.bytes, so possibly an estimate
 }
 
-// settle finishes with [first, last] in the runs from i on, and removes those that have no
-// other message, which of counts no more. It returns false when it met a run behind last.
+// settle settles [first, last] in the runs starting at i. It removes runs that become empty and updates the list's
+// counts. It returns false if it reached a run after last.
 func (c *chunk) settle(i int, first, last uint64, total *removed, of *list) (more bool) {
 	kept := i // runs[kept:i] are gone
 	more = true
@@ -190,8 +190,7 @@ func (c *chunk) settle(i int, first, last uint64, total *removed, of *list) (mor
 	return more
 }
 
-// bytesIn is the size of the unsettled messages of [first, last], which lies in run i, if the
-// run knows the size of each.
+// bytesIn returns the size of the unsettled messages in [first, last] of run i, if the run tracks per-message sizes.
 func (c *chunk) bytesIn(i int, first, last uint64) (sized bool, bytes uint32) {
 	x := c.extra(i)
 	if x == nil || x.details == nil || x.details.sizes == nil {
@@ -211,8 +210,8 @@ func (c *chunk) bytesIn(i int, first, last uint64) (sized bool, bytes uint32) {
 	return true, uint32(min(total, uint64(r.bytes)))
 }
 
-// settleIn finishes with [first, last], which lies in run i, and returns how many it found.
-// Run.live is the caller's to update.
+// settleIn settles [first, last] within run i and returns the number of newly settled messages. The caller must update
+// run.live.
 func (c *chunk) settleIn(i int, first, last uint64) uint32 {
 	r, x := &c.runs[i], c.extra(i)
 	n := c.liveIn(i, first, last)
@@ -243,7 +242,7 @@ func (c *chunk) settleIn(i int, first, last uint64) uint32 {
 	return n
 }
 
-// liveIn counts the unsettled messages of [first, last], which lies in run i.
+// liveIn counts the unsettled messages in [first, last] within run i.
 func (c *chunk) liveIn(i int, first, last uint64) uint32 {
 	r, x := &c.runs[i], c.extra(i)
 	switch {
@@ -256,7 +255,7 @@ func (c *chunk) liveIn(i int, first, last uint64) uint32 {
 	}
 }
 
-// tidy drops what run i no longer needs beside it.
+// tidy frees the bitmap and the extra of run i if they are no longer needed.
 func (c *chunk) tidy(i int) {
 	if x := c.extra(i); x != nil && x.settled != nil && c.runs[i].live == c.runs[i].count {
 		x.settled = nil
@@ -279,7 +278,7 @@ func (c *chunk) remove(i, j int) {
 	}
 }
 
-// requeue counts a return of each unsettled message of [first, last], which lies in run i.
+// requeue increments the requeue count of each unsettled message in [first, last] within run i.
 func (c *chunk) requeue(i int, first, last uint64, failed bool) (n uint64) {
 	x := c.needExtra(i)
 	size := uint32(c.runs[i].last()-x.base) + 1
@@ -296,7 +295,7 @@ func (c *chunk) requeue(i int, first, last uint64, failed bool) (n uint64) {
 		if x.settledAt(o) {
 			continue
 		}
-		x.returned[o] += min(1, ^x.returned[o]) // stops at the highest
+		x.returned[o] += min(1, ^x.returned[o]) // saturating increment
 		if failed {
 			failures[o] += min(1, ^failures[o])
 		}
@@ -305,7 +304,7 @@ func (c *chunk) requeue(i int, first, last uint64, failed bool) (n uint64) {
 	return n
 }
 
-// nextIn is the first unsettled message of run i from seq on, which lies in the run.
+// nextIn returns the first unsettled message at or after seq, which must be within run i.
 func (c *chunk) nextIn(i int, seq uint64) uint64 {
 	if x := c.extra(i); x != nil && x.settled != nil {
 		return x.base + uint64(x.settled.nextMissing(uint32(seq-x.base)))

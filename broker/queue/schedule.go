@@ -12,10 +12,10 @@ import (
 // There is no index by due time, which would add half as much memory again. Instead, each page knows its earliest
 // message, so a search skips most pages.
 type schedule struct {
-	pages    []schedulePage // none is empty
+	pages    []schedulePage // no page is empty
 	last     uint64         // the number given last. It is never given again, so a schedule outlives its messages
 	messages uint64
-	bytes    uint64 // of their bodies
+	bytes    uint64 // total body size
 	owners   *list  // the messages that have an Owner, by number; nil if there are none
 
 	earliest      int64 // the earliest due time, if earliestKnown
@@ -25,10 +25,10 @@ type schedule struct {
 // scheduledRecord is one scheduled message in 32 bytes. It holds no pointer, so the collector does not scan it.
 type scheduledRecord struct {
 	number  uint64
-	index   uint64 // of the entry
+	index   uint64 // log entry index
 	tag     dueTag
 	ordinal uint32
-	size    uint32 // of the body
+	size    uint32 // body size
 }
 
 func (r *scheduledRecord) key() ScheduleKey { return ScheduleKey{r.tag.due(), r.number} }

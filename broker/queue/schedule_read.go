@@ -10,7 +10,7 @@ import (
 type ScheduledItem struct {
 	ScheduleKey
 	Ref  Ref
-	Size uint32 // of the body
+	Size uint32 // body size
 }
 
 func (r *scheduledRecord) item() ScheduledItem {

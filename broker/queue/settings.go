@@ -9,14 +9,13 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// Settings are what a queue's group must know about it: the effective ones, from the queue's
-// arguments and the policies that match it. Apply reads nothing outside the group's log, so
-// they are in it.
+// Settings are a queue's effective settings, derived from its arguments and matching policies. They are stored in the
+// group's log because Apply reads nothing else.
 type Settings struct {
 	VHost, Name string // for inspection
 
-	// Quorum is set for a queue declared with x-queue-type=quorum: of its returned messages
-	// only those that were returned as failed come nearer to the delivery limit.
+	// Quorum is set for a queue declared with x-queue-type=quorum. In such a queue, a requeue counts toward the
+	// delivery limit only if the delivery failed.
 	Quorum bool
 
 	// Counting says which returns count toward the delivery limit of a quorum queue. Only the
@@ -26,41 +25,40 @@ type Settings struct {
 	MessageTTL     Limit // milliseconds
 	Expires        Limit // milliseconds unused, after which the queue is deleted
 	MaxLength      Limit // ready messages
-	MaxLengthBytes Limit // bytes of the bodies of ready messages
+	MaxLengthBytes Limit // total body size of ready messages
 	Overflow       Overflow
 
 	// DeadLetters is set when there is a dead-letter exchange; its name may be "".
 	DeadLetters        bool
 	DeadLetterExchange string
-	// HasDeadLetterKey is set when DeadLetterKey, which may be "", replaces the messages' own.
+	// HasDeadLetterKey is set when DeadLetterKey, which may be "", replaces the original routing key.
 	HasDeadLetterKey bool
 	DeadLetterKey    string
-	// DeadLettersWait is set when a dead letter that no binding leads on waits for one: else it is dropped.
+	// DeadLettersWait makes an unroutable dead letter wait for a matching binding instead of being dropped.
 	DeadLettersWait bool
 
-	MaxPriority     uint8 // 0: the queue has none
-	DefaultPriority uint8 // of messages that name none
+	MaxPriority     uint8 // 0 disables priorities
+	DefaultPriority uint8 // for messages without a priority
 	DeliveryLimit   Limit // failed deliveries that a message survives
-	Retry           Retry // which returned messages wait before they are ready again:
-	RetryMin        Limit // milliseconds for each failed delivery, and at least once that
-	RetryMax        Limit // milliseconds at most
+	Retry           Retry // which requeued messages are delayed
+	RetryMin        Limit // the minimum delay in milliseconds, multiplied by the number of failed deliveries
+	RetryMax        Limit // the maximum delay in milliseconds
 	SingleActive    bool
 	ConsumerTimeout Limit // milliseconds
 
-	// Delays is the x-delayed-message exchange whose delayed messages this queue keeps: one
-	// that expires here is routed on. "" for every queue that was declared.
+	// Delays names the x-delayed-message exchange whose messages this internal queue holds. A message is routed when it
+	// expires here. It is "" for queues that clients declare.
 	Delays string
 
-	// Ageless is set for what an x-recent-history exchange keeps: messages have no time to live
-	// here, whatever they ask for.
+	// Ageless makes the queue ignore message TTLs. It is set for the internal queue of an x-recent-history exchange.
 	Ageless bool
 
-	// Stream is set for a stream: its messages are read and not taken, have no time to live, no
-	// priority and no death, and go from its head alone (Purge). Of the limits above it has but
-	// MaxLengthBytes, and nobody applies it to single messages: see Queue.Head.
+	// Stream is set for a stream. Reading does not remove its messages, and TTLs, priorities and dead-lettering do not
+	// apply. Messages are removed only from the head, by Purge. Of the limits above, only MaxLengthBytes applies, and
+	// it removes whole segments; see Queue.Head.
 	Stream       bool
 	MaxAge       Limit // milliseconds
-	SegmentBytes Limit // of the bodies that go from the head together
+	SegmentBytes Limit // total body size of a segment, the unit of retention
 
 	// Paused stops deliveries from the queue. Only the leader reads it.
 	Paused bool
@@ -79,13 +77,13 @@ func (s *Settings) level() uint64 {
 	return level.First
 }
 
-// Limit is a number that may be set. Its zero value is none.
+// Limit is an optional number. The zero value means no limit.
 type Limit struct {
 	Set bool
 	N   int64
 }
 
-// get is the limit, unless there is none.
+// get returns the limit and whether there is one.
 func (l Limit) get() (n uint64, ok bool) {
 	if !l.Set || l.N < 0 {
 		return 0, false
@@ -93,12 +91,12 @@ func (l Limit) get() (n uint64, ok bool) {
 	return uint64(l.N), true
 }
 
-// Overflow says what becomes of a message that finds its queue full.
+// Overflow is the behavior of a full queue when a message arrives.
 type Overflow uint8
 
-// The ways to keep to a queue's length limit.
+// The values of x-overflow.
 const (
-	DropHead         Overflow = iota // the queue's oldest ready messages make room
+	DropHead         Overflow = iota // the oldest ready messages are dropped
 	RejectPublish                    // the message is refused
 	RejectPublishDLX                 // the message is refused, and dead-lettered
 )
@@ -116,15 +114,15 @@ func (o Overflow) String() string {
 	}
 }
 
-// Retry says which messages wait before they are ready again.
+// Retry selects which requeued messages are delayed before they become ready again.
 type Retry uint8
 
-// The messages that wait.
+// Delayed retry modes.
 const (
-	RetryAtOnce   Retry = iota // none
-	RetryAll                   // all that are returned
-	RetryFailed                // those that were returned as failed
-	RetryReturned              // those that were not
+	RetryAtOnce   Retry = iota // no delay
+	RetryAll                   // delay every requeued message
+	RetryFailed                // delay after a failed delivery
+	RetryReturned              // delay after a requeue that is not a failure
 )
 
 // Counting says which returned messages count as failed deliveries.
@@ -137,7 +135,7 @@ const (
 	CountReturns                   // every return, as in RabbitMQ 4.2 and earlier
 )
 
-// priority is that of a message that names this one, in the encoding of details.
+// priority returns the effective priority for a value from details.priorities.
 func (s *Settings) priority(named uint16) uint8 {
 	switch named {
 	case 0:
@@ -149,7 +147,7 @@ func (s *Settings) priority(named uint16) uint8 {
 	}
 }
 
-// RetryAfter is how long a message waits that has failed so often.
+// RetryAfter returns the retry delay after the given number of failed deliveries.
 func (s *Settings) RetryAfter(failed uint32) time.Duration {
 	most := min(max(s.RetryMax.N, 0), math.MaxInt64/int64(time.Millisecond))
 	if n := int64(max(failed, 1)); s.RetryMin.N <= most/n {
@@ -158,17 +156,15 @@ func (s *Settings) RetryAfter(failed uint32) time.Duration {
 	return time.Duration(most) * time.Millisecond
 }
 
-// deadLetters says whether messages that die of this reason live on as pending dead letters.
+// deadLetters reports whether messages removed for this reason become pending dead letters.
 func (s *Settings) deadLetters(why Reason) bool {
 	return s.DeadLetters || (why == Expired && s.Delays != "")
 }
 
-// Settings are encoded as vhost and name, each length u32 and bytes, then fields u32, the
-// bytes of the fields together: each of them tag u8, length u32, bytes, by ascending tag.
-// A field with the zero value is left out, so equal settings have equal encodings: a flag
-// has no bytes, a limit has set u8, N i64, a text is itself. Fields of newer versions, whose
-// tags are higher than those known, are kept as they came, so that every replica's snapshot
-// carries them on.
+// Settings are encoded as vhost and name (each length u32 and bytes), the total size of the fields (u32), and the
+// fields in ascending tag order. A field is tag u8, length u32 and a value: empty for a flag, set u8 and N i64 for a
+// limit, raw bytes for a string. Zero values are omitted, so equal settings have equal encodings. Fields with unknown,
+// higher tags come from newer versions and are preserved, so that every replica's snapshot includes them.
 const (
 	fieldQuorum = iota + 1
 	fieldMessageTTL
@@ -306,7 +302,7 @@ func (r *reader) settings() Settings {
 	return s
 }
 
-// field reads one known field, of which a zero value is malformed.
+// field reads one known field. An encoded zero value is malformed.
 func (s *Settings) field(tag byte, v *reader) {
 	switch tag {
 	case fieldQuorum:
@@ -393,7 +389,7 @@ func (r *reader) limit() Limit {
 	return v
 }
 
-// name is all that is left, and something.
+// name reads the remaining bytes as a string, which must not be empty.
 func (r *reader) name() string {
 	v := r.take(uint64(len(r.b)))
 	if len(v) == 0 {

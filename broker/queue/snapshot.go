@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// A snapshot is the whole state but the bodies; equal states have equal snapshots. uv is a
-// minimal unsigned varint, fixed-width numbers are little-endian:
+// A snapshot holds the whole state except message bodies. Equal states have equal snapshots. uv is a minimal unsigned
+// varint, and fixed-width numbers are little-endian:
 //
 //	version u8 = 1, level uv, then what levels add to the state (tx_encoding.go, trial_nextlevel.go)
 //	sessions uv, by incarnation: incarnation u64, epoch uv, seq uv, batches with refusals uv
@@ -54,7 +54,7 @@ const (
 	leastQueue   = 1 + 12 + 1 + 9
 	leastRun     = 1 + 6
 
-	// highest bounds the numbers of messages: the next ones have to come behind them.
+	// highest is the maximum sequence number in a snapshot, so that later numbers cannot overflow.
 	highest = math.MaxInt64
 )
 
@@ -75,7 +75,7 @@ func (s *State) AppendSnapshot(dst []byte) []byte {
 	return dst
 }
 
-// Hash is equal for equal states: replicas that applied the same entries compare it.
+// Hash returns a hash of the state, for comparing replicas that have applied the same entries.
 func (s *State) Hash() uint64 {
 	h := fnv.New64a()
 	buf := s.appendHead(nil)
@@ -219,17 +219,17 @@ func appendRun(dst []byte, r, before *run, x *extra, dead bool) []byte {
 	return dst
 }
 
-// end is the sequence number behind the run; the first number of all is 1.
+// end returns the sequence number after the run, or 1 for the zero run.
 func (r *run) end() uint64 { return max(r.first+uint64(r.count), 1) }
 
-// word is the 64 bits of the run's settled bitmap from its message i on.
+// word returns 64 bits of the run's settled bitmap, starting at message i.
 func (x *extra) word(r *run, i uint32) uint64 {
 	from := uint32(r.first-x.base) + i
 	w := x.settled[from/64] >> (from % 64)
 	if next := int(from/64) + 1; from%64 > 0 && next < len(x.settled) {
 		w |= x.settled[next] << (64 - from%64)
 	}
-	if rest := r.count - i; rest < 64 { // what was settled behind the last unsettled message
+	if rest := r.count - i; rest < 64 { // clear the bits after the end of the run
 		w &= 1<<rest - 1
 	}
 	return w
@@ -243,8 +243,8 @@ func (d *death) append(dst []byte, r *run) []byte {
 	return binary.AppendUvarint(dst, r.first+d.shift)
 }
 
-// appendColumn writes what the column says of the unsettled messages, and nothing else of it:
-// what it says of others depends on the replica's restarts.
+// appendColumn encodes the column's values for unsettled messages only. The values of settled messages depend on when
+// the replica restarted.
 func appendColumn[T number](dst []byte, flags *byte, flag byte, c column[T], r *run, x *extra) []byte {
 	if len(c) == 0 {
 		return dst
@@ -276,8 +276,8 @@ func appendColumn[T number](dst []byte, flags *byte, flag byte, c column[T], r *
 
 func (x *extra) settledAt(o uint32) bool { return x.settled != nil && x.settled.has(o) }
 
-// RestoreState reads what AppendSnapshot wrote, and refuses anything else: with level.ErrUnknown what
-// a build wrote that knows more levels than this one.
+// RestoreState decodes and validates the output of AppendSnapshot. It returns level.ErrUnknown for a snapshot written
+// at an unsupported level.
 func RestoreState(snapshot []byte) (*State, error) {
 	r := reader{b: snapshot}
 	switch v := r.u8(); {
@@ -410,7 +410,7 @@ func (q *Queue) restore(r *reader, stateLevel uint64) (err error) {
 	return nil
 }
 
-// restore returns the number behind the last.
+// restore decodes the list and returns the number after its last message.
 func (l *list) restore(r *reader, dead bool) (end uint64, err error) {
 	var before run
 	for range r.countUvarint(leastRun) {
@@ -438,7 +438,7 @@ func (r *reader) run(before *run, dead bool) (run, *extra, error) {
 	case r.bad, flags > allRunFlags, v.count == 0, v.first < before.end(),
 		v.first > highest-uint64(v.count),
 		uint64(v.ordinal)+uint64(v.count) > math.MaxUint32,
-		!dead && v.index < before.index, // those of dead letters are in the order of their deaths
+		!dead && v.index < before.index, // dead letters are not in log order
 		!dead && sameEntry && uint64(v.ordinal) < uint64(before.ordinal)+uint64(before.count):
 		return run{}, nil, malformed("run")
 	}
@@ -489,7 +489,7 @@ func (r *reader) death(v *run) *death {
 	return d
 }
 
-// bitmap reads the settled messages of a run: some, but neither the first nor the last.
+// bitmap reads a run's settled bitmap. At least one bit must be set, but neither the first nor the last.
 func (r *reader) bitmap(v *run, x *extra) bool {
 	words := r.take((uint64(v.count) + 63) / 64 * 8)
 	if r.bad {
@@ -506,7 +506,7 @@ func (r *reader) bitmap(v *run, x *extra) bool {
 	return v.live < v.count && !x.settled.has(0) && !x.settled.has(v.count-1)
 }
 
-// readColumn reads what appendColumn wrote, if it wrote one.
+// readColumn decodes the output of appendColumn. A flag of 0 means that the column was omitted.
 func readColumn[T number](r *reader, flag byte, v *run, x *extra) column[T] {
 	if flag == 0 || r.bad {
 		return nil
@@ -540,7 +540,7 @@ func readColumn[T number](r *reader, flag byte, v *run, x *extra) column[T] {
 	return c
 }
 
-// countUvarint is a count of things that take at least size bytes each.
+// countUvarint reads an element count and checks that the input has at least size bytes left per element.
 func (r *reader) countUvarint(size uint64) uint64 {
 	n := r.uvarint()
 	if n > uint64(len(r.b))/size {
@@ -550,7 +550,7 @@ func (r *reader) countUvarint(size uint64) uint64 {
 	return n
 }
 
-// refusals reads what was refused of a session's last batches.
+// refusals reads the rejections recorded for a session's recent batches.
 func (r *reader) refusals(p *progress) error {
 	before := uint64(0)
 	for range r.countUvarint(3) {

@@ -11,14 +11,14 @@ type Frozen struct {
 	state *State
 	head  []byte
 	ids   []ID
-	parts [][]byte // of ids; nil: not encoded yet
-	next  int      // all before it are encoded
+	parts [][]byte // the encoded queues, parallel to ids; nil until encoded
+	next  int      // all queues before this index are encoded
 
 	schedules map[ID]*schedule // frozen with their queues' parts, and encoded by Parts
 	windows   map[ID][][]byte  // shared with the state, which never modifies them
 }
 
-// Freeze begins a snapshot of the state as it is. The one before must have ended.
+// Freeze starts a copy-on-write snapshot of the current state. The previous snapshot must have ended.
 func (s *State) Freeze() *Frozen {
 	f := &Frozen{state: s, head: s.appendHead(nil), ids: s.ids()}
 	f.parts = make([][]byte, len(f.ids))
@@ -54,7 +54,7 @@ func (f *Frozen) encode(i int, q *Queue) {
 	}
 }
 
-// Encode encodes queues until they have made so many bytes; it reports whether there are more.
+// Encode encodes queues until it has produced the given number of bytes, and reports whether any remain.
 func (f *Frozen) Encode(bytes int) (more bool) {
 	for ; f.next < len(f.ids) && bytes > 0; f.next++ {
 		if f.parts[f.next] == nil {
@@ -65,14 +65,14 @@ func (f *Frozen) Encode(bytes int) (more bool) {
 	return f.next < len(f.ids)
 }
 
-// End lets go of the state.
+// End detaches the snapshot from the state.
 func (f *Frozen) End() {
 	if f.state.snapshot == f {
 		f.state.snapshot = nil
 	}
 }
 
-// Size is how many bytes Parts has, once all is encoded.
+// Size returns the total length of Parts. Encoding must be complete.
 func (f *Frozen) Size() int {
 	size := 0
 	for part := range f.Parts {
@@ -81,8 +81,8 @@ func (f *Frozen) Size() int {
 	return size
 }
 
-// Parts are the snapshot, piece by piece, once all is encoded: what AppendSnapshot made of the
-// state when it was frozen.
+// Parts yields the snapshot in pieces, which together equal the output of AppendSnapshot at the time of Freeze.
+// Encoding must be complete.
 func (f *Frozen) Parts(yield func([]byte) bool) {
 	if !yield(f.head) {
 		return

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// randomCommand is any change of one of a few queues.
+// randomCommand returns an encoded random command for one of a few queues.
 func randomCommand(rng *rand.Rand, seq *uint64) []byte {
 	id := ID(1 + rng.IntN(12))
 	at := 1 + rng.Uint64N(60)

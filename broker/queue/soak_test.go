@@ -23,8 +23,7 @@ func newRand(t testing.TB) *rand.Rand {
 	return rand.New(rand.NewPCG(n, n))
 }
 
-// history is what a long random run has to remember of one queue: a model that is cheap
-// enough for many thousand messages.
+// history is a model of one queue that is cheap enough for many thousands of messages.
 type history struct {
 	settings Settings
 	refs     []Ref // by sequence number - 1
@@ -36,7 +35,7 @@ type history struct {
 	died     uint64
 }
 
-// each gives the indexes of the live messages of a range.
+// each yields the indexes of the live messages in r.
 func (h *history) each(r Range) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		for seq := max(r.First, 1); seq <= min(r.Last, uint64(len(h.refs))); seq++ {
@@ -88,7 +87,7 @@ func (h *history) check(t *testing.T, q *Queue) {
 	checkShape(t, q)
 }
 
-// ranges lie mostly near the front, where consumers are, and sometimes anywhere.
+// ranges returns random ranges, mostly near the head of the queue, where consumers settle.
 func ranges(rng *rand.Rand, front, n uint64) (rs []Range) {
 	for range 1 + rng.IntN(5) {
 		switch rng.IntN(8) {
@@ -170,7 +169,7 @@ func (h *history) requeue(r Range, failed bool) (back uint64) {
 	return back
 }
 
-// add publishes n messages, half of the batches with a time to live.
+// add publishes a batch of n messages. With dead-lettering, half of the batches have TTLs.
 func (h *history) add(rng *rand.Rand, b *Builder, index uint64, n int) {
 	ttl, step := NoTTL, time.Duration(0)
 	if h.settings.DeadLetters && rng.IntN(2) == 0 {
@@ -222,7 +221,7 @@ func longHistory(t *testing.T, settings Settings) {
 			want  = Answer{Status: Applied}
 			index = uint64(i) + 1
 		)
-		if rng.IntN(2) == 0 || i%1000 > 700 { // also times without consumers, for a backlog
+		if rng.IntN(2) == 0 || i%1000 > 700 { // include periods without consumers to build a backlog
 			n := 1
 			if rng.IntN(3) == 0 {
 				n = 1 + rng.IntN(300)

@@ -18,8 +18,8 @@ import (
 type State struct {
 	queues   map[ID]*Queue
 	sessions map[uint64]progress // by incarnation
-	level    uint64              // that the log has turned on
-	totals   Totals              // of queues
+	level    uint64              // the level enabled in the log
+	totals   Totals              // sums over all queues
 	holding  holding
 	trial    trial
 	txs      transactions
@@ -28,30 +28,30 @@ type State struct {
 
 	snapshot *Frozen // the snapshot that is being encoded, or nil
 
-	applies uint64 // calls of Apply, to list a queue once in touched; no part of the state
+	applies uint64 // number of Apply calls, used to deduplicate touched; not replicated
 	touched []ID
-	load    load // of the section that Apply is at
+	load    load // attributes of the section being applied
 }
 
-// progress is how far a session has come, and what was refused of its last batches: a batch
-// sent again is answered as it was before.
+// progress records a session's last applied batch and its recent rejections, so that a resent batch gets the same
+// response.
 type progress struct {
 	epoch, seq uint64
 	refused    []refusal // ascending
 }
 
-// refusal are the ordinals of a batch that were refused, and the queues that were sealed.
+// refusal records the rejected ordinals and the sealed queues of one batch.
 type refusal struct {
 	seq      uint64
 	ordinals []uint32
 	sealed   []ID
 }
 
-// refusalsKept is how many batches back refusals are remembered: more than an edge has
-// under way at once.
+// refusalsKept is the number of recent batches whose rejections are kept. It exceeds the number of batches that an edge
+// can have in flight.
 const refusalsKept = 64
 
-// refusedOf is what was refused of an earlier batch.
+// refusedOf returns the rejections recorded for an earlier batch.
 func (p *progress) refusedOf(seq uint64) (ordinals []uint32, sealed []ID) {
 	for _, r := range p.refused {
 		if r.seq == seq {
@@ -61,7 +61,7 @@ func (p *progress) refusedOf(seq uint64) (ordinals []uint32, sealed []ID) {
 	return nil, nil
 }
 
-// advance notes the next batch and what was refused of it. Slices that a copy of p has are not changed.
+// advance records the next batch and its rejections. It does not modify slices shared with copies of p.
 func (p *progress) advance(seq uint64, ordinals []uint32, sealed []ID) {
 	p.seq = seq
 	old := 0
@@ -77,15 +77,16 @@ func (p *progress) advance(seq uint64, ordinals []uint32, sealed []ID) {
 	}
 }
 
-// NewState is a group before its first entry.
+// NewState returns the state of a group before its first entry.
 func NewState() *State {
 	return &State{queues: make(map[ID]*Queue), sessions: make(map[uint64]progress), level: level.First}
 }
 
-// Apply moves the group one log entry forward. It is a pure function of the state and the
-// entry: no clock but the entry's, no randomness, no map order, no I/O. It returns an answer
-// for each command, and the queues that have new or returned messages or new dead letters, or that
-// were configured, sealed, unsealed, purged or forgotten, each once; the next call reuses touched.
+// Apply applies one log entry. It is a pure function of the state and the entry: it uses only the entry's timestamp,
+// and no randomness, map order or I/O.
+//
+// It returns one Answer per command. touched lists, once each, the queues that gained new, requeued or dead-lettered
+// messages, or were configured, sealed, unsealed, purged or forgotten. The next call reuses that slice.
 func (s *State) Apply(e Entry) (answers []Answer, touched []ID) {
 	s.applies++
 	s.touched = s.touched[:0]
@@ -152,7 +153,7 @@ func (s *State) apply(m moment, c Command) Answer {
 	}
 }
 
-// on runs a command of one queue, which returns how many messages it concerned.
+// on runs a command on one queue. The command returns the number of messages affected.
 func (s *State) on(id ID, command func(*Queue) uint64) Answer {
 	q := s.queues[id]
 	if q == nil {
@@ -161,7 +162,7 @@ func (s *State) on(id ID, command func(*Queue) uint64) Answer {
 	s.snapshot.keep(q)
 	s.totals.remove(q)
 	count := command(q)
-	if s.queues[id] == q { // it may have been forgotten
+	if s.queues[id] == q { // the command may have deleted the queue
 		s.count(q)
 	}
 	return Answer{Status: Applied, Count: count}
@@ -174,11 +175,11 @@ func (s *State) touch(q *Queue) {
 	}
 }
 
-// publish appends a batch unless its session has come that far already. A queue that is not
-// here yet is made: its definition can be known to publishers before its Configure is
-// applied, and a message that was taken in between must not be lost (one that was deleted
-// is forgotten again by the leader's reconciler). A sealed queue takes nothing, and the
-// answer says so: should its deletion not come about, nothing was confirmed and dropped.
+// publish appends a batch unless it was already applied.
+//
+// Missing queues are created, because publishers can see a queue's definition before its Configure is applied, and
+// their messages must not be lost. If the queue was in fact deleted, the leader's reconciler removes it again. A sealed
+// queue stores nothing and is listed in the response, so that no confirmed message is lost if the deletion fails.
 func (s *State) publish(m moment, c Publish) Answer {
 	p := s.sessions[c.Session.Incarnation]
 	switch {
@@ -189,7 +190,7 @@ func (s *State) publish(m moment, c Publish) Answer {
 	}
 	switch {
 	case c.Seq == 0 || c.Seq > p.seq+1:
-		return Answer{Status: Gap, Seq: p.seq} // a newer epoch takes over with its first batch, not here
+		return Answer{Status: Gap, Seq: p.seq} // a newer epoch takes effect only with its first batch
 	case c.Seq <= p.seq:
 		refused, sealed := p.refusedOf(c.Seq)
 		return Answer{Status: Repeated, Seq: p.seq, Refused: refused, Sealed: sealed}
@@ -221,7 +222,7 @@ func (s *State) publish(m moment, c Publish) Answer {
 		if s.load.owners != nil { // a section's flags do not show them
 			s.level = max(s.level, level.Third)
 		}
-		if len(out.refused) > before && len(c.Sections[i].Queues) > 1 { // one queue's refusal is the message's
+		if len(out.refused) > before && len(c.Sections[i].Queues) > 1 { // a message is rejected if any of its queues rejects it
 			slices.Sort(out.refused[before:])
 			out.refused = append(out.refused[:before], slices.Compact(out.refused[before:])...)
 		}
@@ -237,7 +238,7 @@ func (s *State) publish(m moment, c Publish) Answer {
 	return Answer{Status: Applied, Seq: p.seq, Refused: slices.Clone(out.refused), Sealed: slices.Clone(sealed), Count: out.duplicates}
 }
 
-// made finds a queue that is to be changed, or makes it.
+// made returns a queue for modification, creating it if necessary.
 func (s *State) made(id ID) (q *Queue, isNew bool) {
 	if q = s.queues[id]; q != nil {
 		s.snapshot.keep(q)
@@ -308,7 +309,7 @@ func (s *State) requeue(m moment, q *Queue, c Requeue) (n uint64) {
 	return n - total.messages
 }
 
-// seal counts what is not held, and seals unless that had to be nothing.
+// seal counts the messages outside c.Held and seals the queue, unless c.IfEmpty is set and the count is nonzero.
 func (s *State) seal(q *Queue, c Seal) (n uint64) {
 	n = q.Scheduled()
 	for r := range between(c.Held, q.next-1) {
@@ -351,7 +352,7 @@ func (s *State) purge(m moment, q *Queue, c Purge) uint64 {
 	return total.messages
 }
 
-// between gives what lies up to through and in none of rs, which are in any order.
+// between yields the parts of [0, through] that rs does not cover. rs may be unsorted.
 func between(rs []Range, through uint64) iter.Seq[Range] {
 	return func(yield func(Range) bool) {
 		from := uint64(0)
@@ -384,10 +385,10 @@ func (s *State) LastSeq(session Session) uint64 {
 	return 0
 }
 
-// Queue returns a queue of this group, nil when it is not here.
+// Queue returns the queue with the given ID, or nil if it is not in this group.
 func (s *State) Queue(id ID) *Queue { return s.queues[id] }
 
-// Each shows all queues of the group, in no order.
+// Each calls f for every queue in the group, in no particular order.
 func (s *State) Each(f func(*Queue)) {
 	for _, q := range s.queues {
 		f(q)
@@ -399,8 +400,8 @@ func (s *State) Queues() iter.Seq[ID] { return slices.Values(s.ids()) }
 
 func (s *State) ids() []ID { return slices.Sorted(maps.Keys(s.queues)) }
 
-// OldestLive is the lowest entry index that still holds an unsettled message or a pending dead
-// letter, in O(queues and runs of dead letters): a queue's other runs are in the order of the log.
+// OldestLive returns the lowest entry index that still holds an unsettled message or a pending dead letter. It costs
+// O(queues + dead letter runs), because all other runs are in log order.
 func (s *State) OldestLive() (index uint64, ok bool) {
 	index, ok = s.txs.oldest()
 	for _, q := range s.queues {

@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// A batch that is sent again is answered as it was before: what a sealed queue
-// did not take it does not take, also after a restart.
+// A resent batch gets its original response, including the sealed queues, even after a restart.
 func TestARepeatedBatchIsAnsweredAsBefore(t *testing.T) {
 	var b Builder
 	for range 3 {
@@ -39,7 +38,7 @@ func TestARepeatedBatchIsAnsweredAsBefore(t *testing.T) {
 	}
 }
 
-// A batch that its log has no room for counts, and stores nothing, also when it is sent again.
+// A batch rejected for lack of log space advances the session and stores nothing, even when it is resent.
 func TestABatchMayBeRefusedAsAWhole(t *testing.T) {
 	var b Builder
 	for i := range 4 {
@@ -61,7 +60,7 @@ func TestABatchMayBeRefusedAsAWhole(t *testing.T) {
 	}
 }
 
-// What was reserved is taken back by the leader that reserved it alone, and in its own term.
+// Only the leader that made a reservation can release it, and only in the same term.
 func TestMarkIsTakenBackInItsTerm(t *testing.T) {
 	s := NewState()
 	s.Apply(Entry{Index: 1, Commands: []Command{Configure{Queue: 1}}})
@@ -76,7 +75,7 @@ func TestMarkIsTakenBackInItsTerm(t *testing.T) {
 		{4, Mark{Queue: 1, Seq: 100, Term: 5}, 4096},
 		{4, Mark{Queue: 1, Seq: 100, Term: 4}, 100},
 		{4, Mark{Queue: 1, Seq: 200, Term: 4}, 100},
-		{4, Mark{Queue: 1, Seq: 300}, 300}, // it leads on
+		{4, Mark{Queue: 1, Seq: 300}, 300}, // the leader resumes delivering
 		{0, Mark{Queue: 1, Seq: 400}, 400},
 	} {
 		s.Apply(Entry{Index: uint64(i) + 2, Term: step.term, Commands: []Command{step.mark}})

@@ -2,19 +2,19 @@ package queue
 
 import "time"
 
-// Head is a stretch at the front of a stream that goes as a whole, as a segment of RabbitMQ's does.
+// Head is the oldest segment of a stream. As in RabbitMQ, retention removes whole segments.
 type Head struct {
 	Last   uint64    // its last message
-	Bytes  uint64    // of its bodies
+	Bytes  uint64    // total body size
 	Newest time.Time // when the last of its entries was appended
 }
 
-// headRuns is how many entries a head has at most: RabbitMQ begins a new segment after so many chunks.
+// headRuns is the maximum number of entries in a Head. It equals RabbitMQ's limit on chunks per segment.
 const headRuns = 256_000
 
-// Head is the shortest front of the queue, whole entries of the log, whose bodies have so many
-// bytes, or which has headRuns entries; false when the queue is not longer than that: its last
-// segment is never complete. It costs O(entries in the head), and O(1) where there surely is none.
+// Head returns the shortest prefix of whole log entries that reaches the given body size or headRuns entries. It
+// returns false unless more messages follow, because the last segment is never complete. It costs O(entries in the
+// head), or O(1) if the queue is clearly too short.
 func (q *Queue) Head(bytes uint64) (h Head, ok bool) {
 	if q.bytes <= bytes && len(q.chunks)*chunkRuns <= headRuns {
 		return h, false
@@ -37,7 +37,7 @@ func (q *Queue) Head(bytes uint64) (h Head, ok bool) {
 	return Head{}, false
 }
 
-// First is the number of the oldest message, or of the next one when there is none.
+// First returns the sequence number of the oldest message, or NextSeq if the queue is empty.
 func (q *Queue) First() uint64 {
 	if len(q.chunks) == 0 {
 		return q.next
@@ -45,8 +45,8 @@ func (q *Queue) First() uint64 {
 	return q.at(0).runs[0].first
 }
 
-// Since is the number of the oldest message that was appended at t or later, or of the next one
-// when there is none. The clocks of successive leaders differ, so all entries are looked at.
+// Since returns the sequence number of the first message appended at or after t, or NextSeq if there is none. It scans
+// linearly, because the clocks of successive leaders differ.
 func (q *Queue) Since(t time.Time) uint64 {
 	for n, c := range q.chunks {
 		if c.packed != nil && time.Unix(0, c.packed.newest).Before(t) {
@@ -62,7 +62,7 @@ func (q *Queue) Since(t time.Time) uint64 {
 	return q.next
 }
 
-// List appends the messages with numbers above seq to items, n at most.
+// List appends to items up to n messages with sequence numbers above seq.
 func (q *Queue) List(items []Item, seq uint64, n int) []Item {
 	for range n {
 		it, ok := q.After(seq)

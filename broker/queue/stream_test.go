@@ -14,7 +14,7 @@ func newStream(t *testing.T, s Settings) *group {
 	return g
 }
 
-// Messages of a stream have a place and a body, whatever they brought along.
+// A stream ignores the TTLs and priorities of its messages.
 func TestAStreamsMessagesAreAlike(t *testing.T) {
 	g := newGroup(t)
 	add := func(body string) {
@@ -79,7 +79,7 @@ func TestTheHeadOfAStream(t *testing.T) {
 	}
 }
 
-// A stream of small entries has segments, too.
+// A segment also ends after headRuns entries, however small they are.
 func TestTheHeadOfManyEntries(t *testing.T) {
 	g := newStream(t, Settings{})
 	q := g.state.Queue(1)
@@ -99,7 +99,7 @@ func TestTheHeadOfManyEntries(t *testing.T) {
 	}
 }
 
-// The clock of a new leader may be behind: nothing that was appended since is passed over.
+// Since must not skip messages when a new leader's clock is behind.
 func TestSince(t *testing.T) {
 	g := newStream(t, Settings{})
 	begin := g.now
@@ -115,7 +115,7 @@ func TestSince(t *testing.T) {
 	}
 }
 
-// A replica that comes from a snapshot is like one that saw it all.
+// A replica restored from a snapshot equals one that applied every entry.
 func TestStreamsOfReplicasAgree(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 8))
 	for range 200 {

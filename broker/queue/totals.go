@@ -1,12 +1,11 @@
 package queue
 
-// Totals are sums over all queues of a group, kept up with every entry: to know them
-// costs the same however many queues there are.
+// Totals are sums over all queues of a group. They are updated with every entry, so reading them takes constant time.
 type Totals struct {
-	Messages    uint64 // unsettled ones
-	Bytes       uint64 // of them, as exact as Queue.Bytes
-	DeadLetters uint64 // pending ones
-	Unfinished  uint64 // queues that are only coming or going: they have no settings yet, or are sealed
+	Messages    uint64 // unsettled messages
+	Bytes       uint64 // sum of Queue.Bytes
+	DeadLetters uint64 // pending dead letters
+	Unfinished  uint64 // queues being created (no settings yet) or deleted (sealed)
 
 	Scheduled, ScheduledBytes uint64 // not part of Messages and Bytes
 
@@ -37,7 +36,7 @@ func (t *Totals) remove(q *Queue) {
 	}
 }
 
-// count takes a queue into the sums that is new, or was taken out of them to be changed.
+// count adds a queue to the totals. The queue must be new, or have been subtracted before it was modified.
 func (s *State) count(q *Queue) {
 	s.totals.add(q)
 	if q.messages+q.dead.messages+q.Scheduled() > 0 {
@@ -47,7 +46,7 @@ func (s *State) count(q *Queue) {
 	}
 }
 
-// holding are the queues that have messages or dead letters, in no order: most of many have none.
+// holding is the unordered set of queues that have messages or dead letters. In a large group, most queues are empty.
 type holding []*Queue
 
 func (h *holding) add(q *Queue) {
@@ -69,11 +68,11 @@ func (h *holding) remove(q *Queue) {
 
 func (q *Queue) unfinished() bool { return q.sealed || q.unconfigured() }
 
-// QueueCount is how many queues the group has.
+// QueueCount returns the number of queues in the group.
 func (s *State) QueueCount() int { return len(s.queues) }
 
 // Totals returns the sums over the group's queues.
 func (s *State) Totals() Totals { return s.totals }
 
-// Applies is how many entries this State has applied: while it is the same, so is all else.
+// Applies returns the number of entries that this State has applied. The state changes only when this number does.
 func (s *State) Applies() uint64 { return s.applies }

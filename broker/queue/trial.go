@@ -2,7 +2,7 @@
 
 package queue
 
-// trial is what a level that is not released yet adds to a state: here, nothing.
+// trial is the state added by the trial level for upgrade tests. It is empty in normal builds.
 type trial struct{}
 
 func (trial) published() {}

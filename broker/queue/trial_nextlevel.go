@@ -4,8 +4,8 @@ package queue
 
 import "encoding/binary"
 
-// trial is what the trial level adds to a state, to try upgrades with: it counts the batches that were
-// published since the level was turned on. What follows levels in a snapshot has it then:
+// trial is the state added by the trial level for upgrade tests. It counts the batches published since the level was
+// enabled. In a snapshot it follows the level:
 //
 //	batches uv
 type trial struct{ batches uint64 }

@@ -73,7 +73,7 @@ func BenchmarkTopic1000Bindings(b *testing.B) {
 	benchRoute(b, f, "amq.topic", "eu.de.sensor500.temp", nil, 1)
 }
 
-// BenchmarkTopicHashes is the pattern that makes a backtracking search explode.
+// BenchmarkTopicHashes uses patterns that are the worst case for a backtracking matcher.
 func BenchmarkTopicHashes(b *testing.B) {
 	f := newFixture(b)
 	for i := range 20 {
@@ -100,7 +100,7 @@ func BenchmarkHeaders(b *testing.B) {
 	}
 }
 
-// BenchmarkUniqueKeys is a cache that never hits.
+// BenchmarkUniqueKeys measures routing when every cache lookup misses.
 func BenchmarkUniqueKeys(b *testing.B) {
 	f := newFixture(b)
 	f.queue("q")

@@ -8,32 +8,31 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// The bounds of a Cache; beyond either it starts again.
+// A Cache is cleared when it exceeds either limit.
 const (
 	maxCachedRoutes = 512
 	maxCachedQueues = 16 << 10 // in all results together
 )
 
-// admitEvery is how many new routes are found for each that is kept: a route that is
-// used often is kept soon, and keys that never come again cost little.
+// admitEvery makes the cache store only every Nth miss. Frequent routes are still cached soon, and one-off keys cost
+// little.
 const admitEvery = 4
 
-// Cache remembers where one channel's messages went, so that a route that is used
-// again costs one lookup and no lock. It is not safe for concurrent use. A result
-// is used for as long as no exchange on its way has changed.
+// Cache caches the routes of one channel, so that a repeated route costs one lookup and no lock. A result stays valid
+// until an exchange on its path changes. Cache is not safe for concurrent use.
 type Cache struct {
 	table  *Table
 	vhost  string
 	routes map[routeKey]*route
-	queues int        // in routes
-	missed int        // new routes found
-	fresh  []queue.ID // the last result that had to be found
+	queues int        // total queue IDs in routes
+	missed int        // cache misses; see admitEvery
+	fresh  []queue.ID // buffer for the result of the last miss
 }
 
 type routeKey struct{ exchange, key string }
 
-// route is a kept result: good while x is of that generation. Only results that are
-// neither delayed nor silent are kept.
+// route is a cached result, valid while x has the same generation. Results with Delayed or Silent queues are not
+// cached.
 type route struct {
 	x          *exchange
 	definition *topology.Exchange
@@ -78,7 +77,8 @@ func (c *Cache) Route(exchange, key string, also []string, m Message) Result {
 	return out
 }
 
-// find routes by the table into fresh, and says in which generation of the exchange, and whether to keep the result.
+// find routes through the table into c.fresh. It also returns the exchange's generation and whether to cache the
+// result.
 func (c *Cache) find(name string, r *request) (out Result, x *exchange, generation uint64, keep bool) {
 	out.Queues = c.fresh[:0]
 	c.table.mu.RLock()

@@ -91,7 +91,7 @@ func TestCacheIsBounded(t *testing.T) {
 		}
 	}
 	for i := range 2000 {
-		if i%100 == 0 { // everything that is kept is found again, and bigger
+		if i%100 == 0 { // every cached route is recomputed with more queues
 			f.bind("amq.topic", fmt.Sprint("q", 1000+i), "big.#", nil)
 		}
 		check("amq.fanout", fmt.Sprint(i), 5000)
@@ -110,7 +110,7 @@ func TestCacheCopiesBorrowedStrings(t *testing.T) {
 	for range admitEvery {
 		c.Route(borrowed[:10], borrowed[10:], nil, nil)
 	}
-	f.bind("amq.direct", "q", "other", nil) // finding the route again must not keep the string either
+	f.bind("amq.direct", "q", "other", nil) // recomputing the route must not retain the string either
 	c.Route(borrowed[:10], borrowed[10:], nil, nil)
 	copy(buffer, "xxxxxxxxxxxxx")
 	if _, ok := c.routes[routeKey{"amq.direct", "key"}]; !ok {

@@ -2,7 +2,7 @@ package routing
 
 import "github.com/warrenmq/warren/broker/topology"
 
-// direct leads by the exact key.
+// direct routes by exact routing key.
 type direct map[string]*targets
 
 func (d direct) add(b *topology.Binding, to target) {
@@ -33,7 +33,7 @@ func (d direct) match(w *walk) {
 	}
 }
 
-// fanout leads everywhere.
+// fanout routes to every destination.
 type fanout struct{ targets }
 
 func (f *fanout) add(_ *topology.Binding, to target)    { f.targets.add(to) }

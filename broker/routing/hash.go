@@ -9,14 +9,12 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// ring is x-consistent-hash: each destination has as many buckets, one behind the
-// other, as the key of its first binding says, and a jump hash finds the bucket of a
-// message. A binding that comes or goes moves no more messages than it must.
+// ring implements x-consistent-hash. Each destination owns a range of buckets, sized by the key of its first binding,
+// and a jump hash picks a message's bucket. Adding or removing a binding remaps as few keys as it can.
 //
-// Destinations stand in the order of the serials of their bindings, which all nodes
-// know alike, whichever way they learned of them.
+// Destinations are ordered by binding serial, which is the same on every node.
 type ring struct {
-	header, property string // what is hashed; both empty: the routing key
+	header, property string // the value to hash; the routing key if both are empty
 	bindings         []ringBinding
 	ends             []ringEnd
 }
@@ -27,7 +25,7 @@ type ringBinding struct {
 	to     target
 }
 
-// ringEnd is a destination with the number of buckets up to and with its own.
+// ringEnd is a destination and the end of its bucket range.
 type ringEnd struct {
 	to     target
 	behind int
@@ -57,7 +55,7 @@ func (r *ring) find(serial uint64) (int, bool) {
 	return slices.BinarySearchFunc(r.bindings, serial, func(b ringBinding, s uint64) int { return cmp.Compare(b.serial, s) })
 }
 
-// divide gives the buckets out again: of the bindings to one place the first counts.
+// divide reassigns the buckets. Only the first binding to each destination counts.
 func (r *ring) divide() {
 	seen := make(map[target]struct{}, len(r.bindings))
 	r.ends = r.ends[:0]
@@ -86,8 +84,7 @@ func (r *ring) match(w *walk) {
 	w.take(r.ends[i].to)
 }
 
-// hash is that of what the exchange was told to look at; what a message does not have
-// is hashed alike for all messages.
+// hash hashes the configured header, property or routing key. All messages that lack the value get the same hash.
 func (r *ring) hash(w *walk) uint64 {
 	switch {
 	case r.header != "":
@@ -99,7 +96,7 @@ func (r *ring) hash(w *walk) uint64 {
 	return hashString(w.key)
 }
 
-// hashValue hashes a header's value, integers of all widths alike.
+// hashValue hashes a header value. Equal integers hash the same regardless of width.
 func hashValue(v any) uint64 {
 	switch v := v.(type) {
 	case string:
@@ -107,11 +104,11 @@ func hashValue(v any) uint64 {
 	case []byte:
 		return hashString(string(v))
 	}
-	b := topology.Binding{Arguments: topology.Arguments{"": canonical(v)}} // its identity holds the value in one form
+	b := topology.Binding{Arguments: topology.Arguments{"": canonical(v)}} // Identity gives a canonical encoding
 	return hashString(b.Identity())
 }
 
-// canonical makes equal values of different types one.
+// canonical converts equal values of different types to one type.
 func canonical(v any) any {
 	switch v := v.(type) {
 	case int8:
@@ -132,8 +129,7 @@ func canonical(v any) any {
 	return v
 }
 
-// hashString is FNV-1a with a finish that spreads it over all bits: equal on every
-// node, in every process.
+// hashString is FNV-1a with a final mixing step. The result is the same in every process.
 func hashString(s string) uint64 {
 	h := uint64(14695981039346656037)
 	for i := range len(s) {
@@ -156,8 +152,8 @@ func jump(key uint64, buckets int) int {
 	return int(b)
 }
 
-// modulus is x-modulus-hash: the hash of the routing keys, modulo the number of
-// destinations, which stand in the order of their names.
+// modulus implements x-modulus-hash: the hash of the routing keys, modulo the number of destinations. Destinations are
+// sorted by name.
 type modulus struct {
 	places []modulusPlace
 }
@@ -165,7 +161,7 @@ type modulus struct {
 type modulusPlace struct {
 	name  string // kind and name
 	to    target
-	count int // of bindings
+	count int // number of bindings
 }
 
 func place(b *topology.Binding) string {
@@ -205,7 +201,7 @@ func (m *modulus) match(w *walk) {
 		return
 	}
 	key := w.key
-	if len(w.also) > 0 { // each with its length, so that no two lists are one
+	if len(w.also) > 0 { // include each key's length to keep the encoding unambiguous
 		b := binary.AppendUvarint(nil, uint64(len(key)))
 		b = append(b, key...)
 		for _, k := range w.also {

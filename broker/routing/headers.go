@@ -11,7 +11,7 @@ import (
 type headers struct {
 	compile  func(*topology.Binding) filter
 	bindings []headersBinding
-	at       map[string]int // place in bindings by identity
+	at       map[string]int // index in bindings, by binding identity
 }
 
 // filter reports whether a message with these headers matches a binding.
@@ -20,7 +20,7 @@ type filter func(topology.Arguments) bool
 type headersBinding struct {
 	identity string
 	match    filter
-	to       targets // one place
+	to       targets // a single destination
 }
 
 func newHeaders(compile func(*topology.Binding) filter) *headers {
@@ -60,7 +60,7 @@ func (h *headers) match(w *walk) {
 	}
 }
 
-// condition is an argument that a header must equal, or only be there for when the value is void.
+// condition requires a header to equal value. If value is void, the header only has to be present.
 type condition struct {
 	header string
 	value  any

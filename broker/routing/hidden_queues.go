@@ -8,13 +8,13 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// The headers that exchanges with hidden queues look at.
+// Headers used by the exchange types that have hidden queues.
 const (
 	delayHeader   = "x-delay" // milliseconds
 	noStoreHeader = "x-recent-history-no-store"
 )
 
-// waits has a message with a delay wait at an x-delayed-message exchange.
+// waits routes a delayed message to the hidden queue of an x-delayed-message exchange, and reports whether it did.
 func (w *walk) waits(x *exchange) bool {
 	id := x.definition.DelayQueue
 	if id == 0 || w.waited || w.delay() <= 0 {
@@ -25,8 +25,7 @@ func (w *walk) waits(x *exchange) bool {
 	return true
 }
 
-// delay is how long the message asks to wait; beyond what RabbitMQ's plugin can, it
-// does not wait at all.
+// delay returns the requested delay. A delay above the maximum of RabbitMQ's plugin counts as 0.
 func (w *walk) delay() time.Duration {
 	ms, ok := Delay(w.readHeaders())
 	if !ok || ms <= 0 || ms > math.MaxUint32 {
@@ -59,7 +58,7 @@ func truncate(f float64) (int64, bool) {
 	return int64(f), true
 }
 
-// remember has an x-recent-history exchange keep the message for bindings to come.
+// remember routes the message to the history of an x-recent-history exchange, for future bindings.
 func (w *walk) remember(x *exchange) {
 	if id := x.definition.HistoryQueue; id != 0 && w.readHeaders()[noStoreHeader] != true {
 		w.histories = append(w.histories, id)

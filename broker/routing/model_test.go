@@ -13,7 +13,7 @@ import (
 
 var seed = flag.Uint64("seed", 1, "seed of the random definitions")
 
-// matches is what a topic pattern means, word for word.
+// matches is a naive reference implementation of topic matching.
 func matches(pattern, key string) bool {
 	words := func(s string) []string {
 		if s == "" {
@@ -122,7 +122,7 @@ func randomHeaders(r *rand.Rand) topology.Arguments {
 	return args
 }
 
-// randomChange is a command on a few names.
+// randomChange returns a random command over a small set of names.
 func randomChange(r *rand.Rand) topology.Command {
 	exchange := func() string { return []string{"amq.topic", "amq.headers", "a", "b", "c", "d", "e"}[r.IntN(7)] }
 	queue := func() string { return []string{"q1", "q2", "q3", "a", "b.a"}[r.IntN(5)] }
@@ -162,8 +162,7 @@ func randomChange(r *rand.Rand) topology.Command {
 	}
 }
 
-// TestTableAndCacheFollowTheModel compares, after every change, a table that follows
-// the changes and a cache that is never emptied with the model.
+// After every change, an incrementally updated table and a long-lived cache must route like the model.
 func TestTableAndCacheFollowTheModel(t *testing.T) {
 	for s := *seed; s < *seed+4; s++ {
 		r := rand.New(rand.NewPCG(s, s))
@@ -180,7 +179,7 @@ func TestTableAndCacheFollowTheModel(t *testing.T) {
 				f.table.Apply(res.Changes)
 				changed += len(res.Changes)
 			}
-			if i%500 == 499 { // a follower that starts again
+			if i%500 == 499 { // rebuild the table from scratch
 				f.table.Apply(f.top.Contents())
 			}
 			for range 6 {
@@ -216,7 +215,7 @@ func FuzzTopic(f *testing.F) {
 		var want []string
 		list := slices.DeleteFunc(strings.Split(patterns, "\n"), func(pattern string) bool {
 			hashes := slices.DeleteFunc(strings.Split(pattern, "."), func(word string) bool { return word != "#" })
-			return len(hashes) > 2 // no binding has them
+			return len(hashes) > 2 // such bindings are rejected
 		})
 		for i, pattern := range list {
 			name := fmt.Sprint("q", i)

@@ -5,7 +5,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// random is x-random: one of its destinations, whatever the key.
+// random implements x-random, which picks one destination and ignores the routing key.
 type random struct{ targets }
 
 func (r *random) add(_ *topology.Binding, to target)    { r.targets.add(to) }
@@ -19,7 +19,7 @@ func (r *random) match(w *walk) {
 	w.take(r.at(w.chance(n)))
 }
 
-// at numbers the places.
+// at returns destination i, counting queues first and then exchanges.
 func (t *targets) at(i int) target {
 	if i < len(t.queues) {
 		return target{queue: t.queues[i]}
@@ -27,14 +27,14 @@ func (t *targets) at(i int) target {
 	return target{exchange: t.exchanges[i-len(t.queues)]}
 }
 
-// local is x-local-random: one of its queues that are led on this node.
+// local implements x-local-random, which picks one bound queue whose leader is on this node.
 type local struct{ targets }
 
 func (l *local) add(_ *topology.Binding, to target)    { l.targets.add(to) }
 func (l *local) remove(_ *topology.Binding, to target) { l.targets.remove(to) }
 
 func (l *local) match(w *walk) {
-	w.on |= onChance // leaders move, too
+	w.on |= onChance // not cacheable, because leaders move
 	if w.cfg.Local == nil {
 		return
 	}
@@ -49,7 +49,7 @@ func (l *local) match(w *walk) {
 	}
 }
 
-// chance gives a number from 0 to n-1, and keeps the result out of caches.
+// chance returns a random number in [0, n) and marks the route as not cacheable.
 func (w *walk) chance(n int) int {
 	w.on |= onChance
 	if n < 2 || w.cfg.Random == nil {

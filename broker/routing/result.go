@@ -7,24 +7,22 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Result says where a message goes.
+// Result lists the destinations of a message.
 type Result struct {
-	// Exchange is what it was published to, nil when there is no such exchange.
+	// Exchange is the exchange that the message was published to, or nil if it does not exist.
 	Exchange *topology.Exchange
-	// Queues are the queues that it goes to, each once. The slice is borrowed.
+	// Queues are the destination queues, without duplicates. The slice is borrowed.
 	Queues []queue.ID
-	// Silent is how many of Queues are not those of clients but the histories of
-	// x-recent-history exchanges, which are the last: a message that has only such
-	// queues, and is not delayed, is unroutable.
+	// Silent is the number of x-recent-history queues at the end of Queues. A message that goes only to those queues,
+	// and is not delayed, is unroutable.
 	Silent int
-	// Delayed are the hidden queues of x-delayed-message exchanges that it waits in
-	// before it is routed on: it is published to them with Delay as its time to live,
-	// whatever its expiration says. The slice is borrowed.
+	// Delayed lists the hidden queues of x-delayed-message exchanges in which the message must wait. It is published to
+	// them with Delay as its TTL, regardless of its own expiration. The slice is borrowed.
 	Delayed []queue.ID
 	Delay   time.Duration
 	// DuplicateCheck goes into the message if it has passed a deduplicating exchange, and is nil otherwise.
 	DuplicateCheck *queue.DuplicateCheck
 }
 
-// Unroutable reports whether the message goes to no queue of a client, now or later.
+// Unroutable reports whether the message reaches no client-visible queue and is not delayed.
 func (r *Result) Unroutable() bool { return len(r.Queues) == r.Silent && len(r.Delayed) == 0 }

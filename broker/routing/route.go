@@ -8,15 +8,13 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Route finds the queues that a message published to an exchange goes to. also are
-// further routing keys (CC and BCC). m is asked only for what an exchange on the way
-// wants to know, and must not call the table.
+// Route finds the destination queues of a message. also holds additional routing keys (CC and BCC). m is called only if
+// an exchange needs headers or properties, and must not call the table.
 func (t *Table) Route(vhost, exchange, key string, also []string, m Message) Result {
 	return t.find(vhost, exchange, &request{key: key, also: also, message: m})
 }
 
-// RouteDelayed routes a message that has waited in the hidden queue of an
-// x-delayed-message exchange on from there.
+// RouteDelayed continues routing a message whose delay at an x-delayed-message exchange has elapsed.
 func (t *Table) RouteDelayed(vhost, exchange, key string, also []string, m Message) Result {
 	return t.find(vhost, exchange, &request{key: key, also: also, message: m, waited: true})
 }
@@ -44,11 +42,11 @@ func (t *Table) Exchange(vhost, name string) *topology.Exchange {
 	return nil
 }
 
-// route walks from x, appends to out.Queues, and says what the result depends on
-// beyond generations and the key.
+// route routes from x and appends to out.Queues. It returns the result's dependencies other than the routing key and
+// exchange generations.
 func (t *Table) route(v *vhost, x *exchange, r *request, out *Result) dependence {
 	out.Exchange = x.definition
-	if x.matcher == nil && len(r.also) == 0 { // most messages take the default exchange: no walk for one lookup
+	if x.matcher == nil && len(r.also) == 0 { // fast path for the default exchange
 		if id := v.queues[r.key]; id != 0 {
 			out.Queues = append(out.Queues, id)
 		}
@@ -64,39 +62,39 @@ func (t *Table) route(v *vhost, x *exchange, r *request, out *Result) dependence
 	return on
 }
 
-// request is what a message has to be routed by.
+// request holds the inputs for routing one message.
 type request struct {
 	key     string
 	also    []string
 	message Message
-	waited  bool // in the hidden queue of an x-delayed-message exchange
+	waited  bool // its x-delayed-message delay has elapsed
 }
 
-// dependence is what a route's result depends on that a Cache cannot watch.
+// dependence is a set of routing inputs that a Cache cannot track.
 type dependence uint8
 
 const (
-	onHeaders    dependence = 1 << iota
-	onProperties            // of the message
-	onQueueNames            // through the default exchange, whose bindings come and go unannounced
-	onChance                // or on where queues are led
+	onHeaders dependence = 1 << iota
+	onProperties
+	onQueueNames // the default exchange, whose implicit bindings change without a new generation
+	onChance     // randomness or leader placement
 )
 
-// walk is one message's way through the exchanges of a vhost. Matchers call visit.
+// walk is the state of routing one message through the exchanges of a vhost. Matchers call visit.
 type walk struct {
 	request
 	cfg   *Config
-	table topology.Arguments // what the message's headers are, once onHeaders
+	table topology.Arguments // the message's headers, valid once onHeaders is set
 	on    dependence
 
-	queues    []queue.ID // the result from index from on
+	queues    []queue.ID // the result is queues[from:]
 	from      int
-	lists     int         // visits that gave queues: from two on there may be doubles
-	arrivals  int         // places visited, doubles included
+	lists     int         // visits that added queues; more than one can produce duplicates
+	arrivals  int         // destinations visited, including duplicates
 	path      []*exchange // the exchanges reached, in order
 	seen      map[*exchange]struct{}
-	delayed   []queue.ID // the hidden queues of x-delayed-message exchanges, each once as each exchange is
-	histories []queue.ID // those of x-recent-history exchanges
+	delayed   []queue.ID // hidden queues of x-delayed-message exchanges; unique, because path is
+	histories []queue.ID // hidden queues of x-recent-history exchanges
 	deferred  []deferredExchange
 
 	topic topicScratch
@@ -113,7 +111,7 @@ func (w *walk) run(v *vhost, x *exchange) {
 
 // follow enters the exchanges of the path from an index on, and defers those that deduplicate.
 func (w *walk) follow(v *vhost, from, parent int) {
-	for i := from; i < len(w.path); i++ { // the path grows on the way
+	for i := from; i < len(w.path); i++ { // the loop appends to path
 		if x := w.path[i]; x.check == nil {
 			w.enter(v, x)
 		} else {
@@ -152,7 +150,7 @@ func (w *walk) matchDefault(v *vhost) {
 	}
 }
 
-// keyAt is the message's own key at -1, then its further ones.
+// keyAt returns the routing key if i is -1, and otherwise additional key i.
 func (w *walk) keyAt(i int) string {
 	if i < 0 {
 		return w.key
@@ -160,7 +158,7 @@ func (w *walk) keyAt(i int) string {
 	return w.also[i]
 }
 
-// visit takes in where a binding leads that the message matched.
+// visit adds the destinations of a matching binding.
 func (w *walk) visit(t *targets) {
 	w.arrivals += len(t.queues) + len(t.exchanges)
 	if len(t.queues) > 0 {
@@ -172,7 +170,7 @@ func (w *walk) visit(t *targets) {
 	}
 }
 
-// take takes in a single place.
+// take adds a single destination.
 func (w *walk) take(to target) {
 	w.arrivals++
 	if to.exchange != nil {
@@ -183,7 +181,7 @@ func (w *walk) take(to target) {
 	w.lists++
 }
 
-// readHeaders gives the message's headers, which are parsed only when this is called.
+// readHeaders returns the message's headers, parsing them on first use.
 func (w *walk) readHeaders() topology.Arguments {
 	if w.on&onHeaders == 0 {
 		w.on |= onHeaders
@@ -203,9 +201,9 @@ func (w *walk) readProperty(name string) (string, bool) {
 	return w.message.Property(name)
 }
 
-// reach puts x on the path unless it is there: so cycles end.
+// reach adds x to the path unless it was already visited, which breaks cycles.
 func (w *walk) reach(x *exchange) {
-	const few = 16 // up to here a search beats a map
+	const few = 16 // up to this size, a linear search is faster than a map
 	if len(w.path) < few {
 		if slices.Contains(w.path, x) {
 			return
@@ -225,7 +223,7 @@ func (w *walk) reach(x *exchange) {
 	w.path = append(w.path, x)
 }
 
-// result gives the queues without doubles, the histories behind them.
+// result stores the deduplicated queues in out, followed by the history queues.
 func (w *walk) result(out *Result) {
 	out.DuplicateCheck = w.duplicateCheck()
 	if w.lists > 1 {
@@ -241,7 +239,7 @@ func (w *walk) result(out *Result) {
 	}
 }
 
-// release returns the scratch space, without what it pointed to.
+// release clears the walk's references and returns it to the pool.
 func (w *walk) release() {
 	clear(w.path)
 	clear(w.deferred)

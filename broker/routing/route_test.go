@@ -10,14 +10,14 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// fixture is a topology with the table that follows it.
+// fixture is a topology and a table that is kept in sync with it.
 type fixture struct {
 	testing.TB
 	top   *topology.Topology
 	table *Table
 }
 
-// message is a Message of values.
+// message implements Message with fixed values.
 type message struct {
 	headers    topology.Arguments
 	properties map[string]string

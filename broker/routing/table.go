@@ -22,25 +22,24 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Config is what a Table asks of its node.
+// Config holds a Table's dependencies.
 type Config struct {
-	// Local tells whether a queue is led on this node, which is where x-local-random
-	// leads; nil: none is. It must not block, nor call the table.
+	// Local reports whether a queue's leader is on this node, for x-local-random. If it is nil, no queue is local. It
+	// must not block or call the table.
 	Local func(queue.ID) bool
-	// Random gives a number from 0 to n-1; nil: always 0.
+	// Random returns a number in [0, n). If it is nil, 0 is used.
 	Random func(n int) int
 }
 
-// Message is what exchanges may ask of a message besides its routing key. A nil
-// Message has no headers and no properties.
+// Message gives exchanges access to a message's headers and properties. A nil Message has neither.
 type Message interface {
-	// Headers gives the table of headers; it is asked at most once.
+	// Headers returns the headers table. It is called at most once.
 	Headers() topology.Arguments
-	// Property gives message_id, correlation_id, or timestamp in decimal; false if it is not there.
+	// Property returns message_id, correlation_id or timestamp (in decimal), and whether it is present.
 	Property(name string) (string, bool)
 }
 
-// Table routes. It is safe for concurrent use.
+// Table routes messages to queues. It is safe for concurrent use.
 type Table struct {
 	cfg     Config
 	version atomic.Uint64
@@ -53,12 +52,11 @@ type Table struct {
 type vhost struct {
 	exchanges map[string]*exchange
 	queues    map[string]queue.ID
-	// alternates are the exchanges that name an alternate exchange, by that name:
-	// it may be missing, and come and go.
+	// alternates maps the name of an alternate exchange, which need not exist, to the exchanges that use it.
 	alternates map[string][]*exchange
 }
 
-// exchange is an exchange with its bindings. All but generation is guarded by the table's lock.
+// exchange is an exchange with its bindings. The table's lock guards all fields except generation.
 type exchange struct {
 	definition *topology.Exchange
 	alternate  string
@@ -67,26 +65,25 @@ type exchange struct {
 	matcher    matcher               // nil for the default exchange
 	sources    []*exchange           // the exchanges that have bindings to this one, one for each binding
 
-	// generation changes with every change of what this exchange or one behind it
-	// does: a result that a Cache holds is good while it stays the same.
+	// generation increases whenever this exchange or a downstream one changes, which invalidates cached routes.
 	generation atomic.Uint64
 }
 
-// matcher holds the bindings of one exchange by what its type asks of a message.
+// matcher indexes the bindings of one exchange. Each exchange type has its own implementation.
 type matcher interface {
 	add(b *topology.Binding, to target)
 	remove(b *topology.Binding, to target)
-	// match visits where the message goes; the same place may be visited twice.
+	// match visits the message's destinations, possibly more than once.
 	match(w *walk)
 }
 
-// NewTable returns an empty table: vhosts come as changes, too.
+// NewTable returns a table without any vhosts. Apply populates it.
 func NewTable(cfg Config) *Table { return &Table{cfg: cfg, vhosts: make(map[string]*vhost)} }
 
 // Version changes with every Apply.
 func (t *Table) Version() uint64 { return t.version.Load() }
 
-// Apply follows the definitions. Changes must come in the order in which topology gave them.
+// Apply updates the table. Changes must be applied in the order in which the topology produced them.
 func (t *Table) Apply(changes []topology.Change) {
 	if len(changes) == 0 {
 		return
@@ -149,7 +146,7 @@ func (v *vhost) addExchange(def *topology.Exchange) {
 	v.changed(x)
 }
 
-// changeExchange takes another value of a definition: its bindings stay.
+// changeExchange replaces an exchange's definition and keeps its bindings.
 func (v *vhost) changeExchange(def *topology.Exchange) {
 	x := v.exchanges[def.Name]
 	if x == nil {
@@ -189,7 +186,7 @@ func newMatcher(def *topology.Exchange) matcher {
 	}
 }
 
-// setAlternate says where x leads what it cannot route.
+// setAlternate sets or clears the alternate exchange of x.
 func (v *vhost) setAlternate(x *exchange, name string, has bool) {
 	if x.hasAlt {
 		if users := without(v.alternates[x.alternate], x); len(users) > 0 {
@@ -198,8 +195,8 @@ func (v *vhost) setAlternate(x *exchange, name string, has bool) {
 			delete(v.alternates, x.alternate)
 		}
 	}
-	// The default exchange has no bindings that a way through it could take, and has no alternate itself, whatever a
-	// policy says, as in RabbitMQ.
+	// The default exchange cannot be an alternate exchange, because it has no explicit bindings. As in RabbitMQ, it
+	// cannot have one either, even through a policy.
 	has = has && name != "" && x.definition.Name != ""
 	x.alternate, x.hasAlt = name, has
 	if has {
@@ -245,7 +242,7 @@ func (v *vhost) bind(c *topology.Change, add bool) {
 	v.changed(x)
 }
 
-// changed invalidates what is cached of x and of every exchange that leads to it.
+// changed invalidates the cached routes of x and of every exchange upstream of it.
 func (v *vhost) changed(x *exchange) {
 	if len(x.sources) == 0 && len(v.alternates[x.definition.Name]) == 0 {
 		x.generation.Add(1)
@@ -266,7 +263,7 @@ func (v *vhost) changed(x *exchange) {
 	}
 }
 
-// invalidate ends everything that is cached of a vhost.
+// invalidate invalidates all cached routes of the vhost.
 func (v *vhost) invalidate() {
 	for _, x := range v.exchanges {
 		x.generation.Add(1)

@@ -6,14 +6,13 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// target is where a binding leads: to an exchange, or else to a queue.
+// target is the destination of a binding: exchange if it is not nil, and otherwise queue.
 type target struct {
 	exchange *exchange
 	queue    queue.ID
 }
 
-// targets is where equal bindings lead: each place once, with the number of
-// bindings that lead there where it is more than one.
+// targets is a set of destinations, reference-counted by their bindings.
 type targets struct {
 	queues    []queue.ID // sorted; new queues have the highest ids, so that adding is cheap
 	exchanges []*exchange

@@ -6,29 +6,29 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// topic leads by patterns: words between dots, * for one word, # for any number.
-// The patterns are a trie, which a key runs through once, word by word, with the
-// set of nodes that the words so far can lead to. That set holds no node twice, so
-// that a publish costs at most words times nodes, whatever the patterns are.
+// topic routes by patterns of dot-separated words, where * matches one word and # matches any number.
+//
+// The patterns form a trie. Matching reads the key once, word by word, and tracks the set of reachable nodes. The set
+// has no duplicates, so a publish costs at most O(words × nodes) for any patterns.
 type topic struct {
 	root  node
-	slots int   // of hash nodes: see node.slot
-	free  []int // slots that no node has
+	slots int   // number of slots allocated; see node.slot
+	free  []int // unused slots
 }
 
-// node is a prefix of patterns.
+// node is a trie node, which represents a pattern prefix.
 type node struct {
 	words map[string]*node
 	star  *node
-	hash  *node // a node reached by #; it has words only, because patterns are normal
+	hash  *node // the child for #; normalization ensures that it has no wildcard children
 	leaf  targets
-	slot  int // of a hash node: its place among the marks of a search
+	slot  int // for a # node, its index in topicScratch.marks
 }
 
 func newTopic() *topic { return &topic{} }
 
-// normal splits a pattern into words and puts every run of wildcards into one
-// order, stars first and one # at most: #.*.# and *.# mean the same.
+// normal splits a pattern into words and normalizes each run of wildcards to stars followed by at most one #. For
+// example, #.*.# becomes *.#.
 func normal(pattern string) []string {
 	if pattern == "" {
 		return nil
@@ -134,12 +134,12 @@ func (t *topic) prune(n *node, word string) {
 	}
 }
 
-// topicScratch is the space a search needs.
+// topicScratch holds reusable buffers for a topic match.
 type topicScratch struct {
-	current, next []*node // nodes that are not hashes: reached by the words so far, by one more
-	hashes        []*node // hash nodes with words behind them: reached once, they stay reached
+	current, next []*node // nodes other than #, reached before and after the current word
+	hashes        []*node // reached # nodes that have children; they stay active for all later words
 	marks         []uint32
-	stamp         uint32 // a hash node whose mark this is has been reached
+	stamp         uint32 // the value in marks for # nodes reached in this match
 }
 
 func (t *topic) match(w *walk) {
@@ -179,8 +179,8 @@ func (t *topic) matchKey(w *walk, key string) {
 	}
 }
 
-// enter reaches n, which no other node leads to, and the hash node behind it: that
-// one takes all words to come, so its own bindings have matched already.
+// enter activates n, which has only one parent, and its # child. The # matches all remaining words, so its bindings
+// match immediately.
 func (s *topicScratch) enter(n *node, w *walk) {
 	s.next = append(s.next, n)
 	h := n.hash
@@ -200,7 +200,7 @@ func (s *topicScratch) begin(slots int) {
 		s.stamp = 0
 	}
 	s.stamp++
-	if s.stamp == 0 { // once in 2^32 searches the marks are old enough to lie
+	if s.stamp == 0 { // the stamp wrapped around, so old marks could match
 		clear(s.marks)
 		s.stamp = 1
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// share counts where messages with n different keys go.
+// share routes n different keys and counts the messages per destination.
 func (f *fixture) share(exchange string, n int, m func(i int) Message) map[string]int {
 	f.Helper()
 	counts := make(map[string]int)
@@ -37,7 +37,7 @@ func TestConsistentHash(t *testing.T) {
 		f.queue(name)
 		f.bind("h", name, weight, nil)
 	}
-	f.bind("h", "q0", "9", nil) // a second binding to a place does not count
+	f.bind("h", "q0", "9", nil) // a second binding to the same queue is ignored
 	const n = 8000
 	got := f.share("h", n, noMessage)
 	for name, want := range map[string]int{"q0": n / 4, "q1": n / 2, "q2": n / 4} {

@@ -2,8 +2,7 @@ package stats
 
 import "sync/atomic"
 
-// Connection counts what goes over a client's socket. Reads and writes stand for
-// RabbitMQ's packets.
+// Connection counts the traffic on a client's socket. Reads and writes are reported as RabbitMQ's packet counts.
 type Connection struct {
 	ReceivedBytes, Reads atomic.Uint64
 	SentBytes, Writes    atomic.Uint64
@@ -21,8 +20,8 @@ func (c *Connection) Sent(bytes int) {
 	c.Writes.Add(1)
 }
 
-// ConnectionSchema is what is sampled of a connection.
+// ConnectionSchema lists the sampled metrics of a connection.
 var ConnectionSchema = Schema{{Name: "recv_oct", Family: Data}, {Name: "send_oct", Family: Data}}
 
-// Row is how a connection stands, by ConnectionSchema.
+// Row returns the current values in ConnectionSchema order.
 func (c *Connection) Row() []uint64 { return []uint64{c.ReceivedBytes.Load(), c.SentBytes.Load()} }

@@ -5,18 +5,18 @@ import "sync/atomic"
 // Exchange counts an exchange's messages on this node.
 type Exchange struct {
 	In  atomic.Uint64 // published to it
-	Out atomic.Uint64 // to queues: one message counts once for each
+	Out atomic.Uint64 // routed to queues, counted once per queue
 
-	History History // of ExchangeSchema
+	History History // uses ExchangeSchema
 }
 
-// ExchangeSchema is what is sampled of an exchange.
+// ExchangeSchema lists the sampled metrics of an exchange.
 var ExchangeSchema = Schema{{Name: "publish_in", Family: Rates}, {Name: "publish_out", Family: Rates}}
 
-// Row is how an exchange stands, by ExchangeSchema.
+// Row returns the current values in ExchangeSchema order.
 func (x *Exchange) Row() []uint64 { return []uint64{x.In.Load(), x.Out.Load()} }
 
-// ExchangeName says which exchange is meant.
+// ExchangeName identifies an exchange.
 type ExchangeName struct{ VHost, Name string }
 
 // Exchanges are the counters of the exchanges that were published to.
@@ -24,7 +24,7 @@ type Exchanges struct {
 	registry[ExchangeName, Exchange]
 }
 
-// Each shows all exchanges that were published to, in no order.
+// Each calls f for every exchange that has received a publish, in no particular order.
 func (x *Exchanges) Each(f func(name ExchangeName, in, out uint64)) {
 	x.All(func(name ExchangeName, e *Exchange) { f(name, e.In.Load(), e.Out.Load()) })
 }

@@ -2,29 +2,28 @@ package stats
 
 import "slices"
 
-// Range asks for samples: Count of them, Step seconds apart, the last at second Last.
-// Its zero value asks for none.
+// Range selects Count samples, Step seconds apart and ending at second Last. The zero value selects none.
 type Range struct {
 	Last, Step int64
 	Count      int
 }
 
-// Ranges are what is asked for, by Family.
+// Ranges holds the requested Range for each Family.
 type Ranges [Families]Range
 
-// Any says whether samples of any family are asked for.
+// Any reports whether any samples are requested.
 func (r *Ranges) Any() bool { return *r != Ranges{} }
 
-// Figures are what is known of an object by its Schema. Those of the same object on
-// several nodes add up.
+// Figures holds an object's statistics, in the order of its Schema. Figures for one object from several nodes can be
+// added.
 type Figures struct {
 	Now     []uint64
-	From    []uint64   // RateWindow seconds ago, and
-	To      []uint64   // at the last sample: between them lies what rates are about; both nil: nothing changed
-	Samples [][]uint64 // by column, the newest first; nil: not asked for
+	From    []uint64   // values at the start of the rate window
+	To      []uint64   // values at the last sample; From and To are nil if nothing changed
+	Samples [][]uint64 // by column, newest first; nil unless requested
 }
 
-// Figures reads what is known: now is how things stand, and second that of the last sample.
+// Figures returns the statistics, given the current values and the second of the last sample.
 func (h *History) Figures(s Schema, now []uint64, second int64, r *Ranges) Figures {
 	f := Figures{Now: now}
 	h.mu.Lock()
@@ -51,7 +50,7 @@ func (h *History) Figures(s Schema, now []uint64, second int64, r *Ranges) Figur
 	return f
 }
 
-// Add adds the figures of the same object on another node.
+// Add adds the same object's statistics from another node.
 func (f *Figures) Add(g *Figures) {
 	f.Now = sum(f.Now, g.Now)
 	f.From, f.To = sum(f.From, g.From), sum(f.To, g.To)
@@ -64,7 +63,7 @@ func (f *Figures) Add(g *Figures) {
 	}
 }
 
-// sum adds b to a; nil stands for nothing.
+// sum adds b to a, element by element. nil counts as zeros.
 func sum(a, b []uint64) []uint64 {
 	if a == nil {
 		return b
@@ -75,15 +74,15 @@ func sum(a, b []uint64) []uint64 {
 	return a
 }
 
-// Rate is how fast a column grew a second. Counters that began anew did not shrink.
+// Rate returns a column's change per second. A counter reset does not produce a negative rate.
 func (f *Figures) Rate(s Schema, column int) float64 {
-	if column >= len(f.To) { // nothing changed, or a node of an earlier version does not know it
+	if column >= len(f.To) { // nothing changed, or the node's version lacks this column
 		return 0
 	}
 	return s[column].rate(f.From[column], f.To[column])
 }
 
-// Rate is the same of what is kept, without a look at the other columns.
+// Rate is like Figures.Rate, but reads one column directly from the history.
 func (h *History) Rate(s Schema, column int, second int64) float64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -93,21 +92,21 @@ func (h *History) Rate(s Schema, column int, second int64) float64 {
 	return s[column].rate(h.at(second-RateWindow, column), h.at(second, column))
 }
 
-// Averages are what a Range of samples comes to.
+// Averages summarizes a Range of samples.
 type Averages struct {
 	Value float64
-	Rate  float64 // a second, from the oldest sample to the newest
+	Rate  float64 // per second, from the oldest sample to the newest
 }
 
-// Averages are those of the samples that Figures has of a column, at the cost of the rows that are kept of their
-// time, however many are asked for. The History is not empty, and r asks for some.
+// Averages averages the samples that Figures would return for a column. Its cost depends on the stored rows in the
+// range, not on r.Count. Neither h nor r may be empty.
 func (h *History) Averages(column int, r Range) Averages {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	span := int64(r.Count-1) * r.Step
 	oldest := h.at(r.Last-span, column)
 	var a Averages
-	sum, counted := 0.0, 0 // from the newest sample on
+	sum, counted := 0.0, 0 // starting at the newest sample
 	if i := slices.Index(h.changed, column); i >= 0 {
 		for row := len(h.times) - 1; row >= 0 && h.times[row] > r.Last-span; row-- {
 			v := h.values[row*len(h.changed)+i]

@@ -6,31 +6,29 @@ import (
 	"sync"
 )
 
-// Span says how finely samples are kept up to an age, both in seconds.
+// Span keeps one sample per Step seconds for samples up to Age seconds old.
 type Span struct{ Age, Step int64 }
 
-// Retention is what a History keeps: its spans, the youngest first.
+// Retention is a History's retention policy, as spans in ascending order of Age.
 type Retention []Span
 
-// RateWindow is the time that rates are about, in seconds.
+// RateWindow is the period over which rates are computed, in seconds.
 const RateWindow = 5
 
-// Shortest keeps no more than rates need.
+// Shortest keeps only the samples needed for rates.
 var Shortest = Retention{{RateWindow + 1, 1}}
 
-// History has the samples of one object: a row of figures for each second in which one
-// of them changed. So what does not change costs nothing, and figures that never changed
-// have one place. Its zero value is empty; any goroutine may use it.
+// History stores the samples of one object, with a row for each second in which a value changed. Idle periods take no
+// space, and a constant column is stored once. The zero value is empty, and it is safe for concurrent use.
 type History struct {
 	mu      sync.Mutex
 	first   []uint64 // the first row
-	changed []int    // the columns that have changed since
-	times   []int64  // of the rows of those, ascending
-	values  []uint64 // row by row
+	changed []int    // columns that have changed since the first row
+	times   []int64  // time of each row, ascending
+	values  []uint64 // the changed columns, row by row
 }
 
-// Begin says how things stood before the first row, unless there is one. Without it they are
-// taken to have been always as the first row says.
+// Begin sets the baseline of an empty History. Without it, the first added row also applies to all earlier times.
 func (h *History) Begin(row []uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -39,8 +37,8 @@ func (h *History) Begin(row []uint64) {
 	}
 }
 
-// Add takes the figures of a second, at or after the last. keep bounds what there is.
-// It says whether anything changed.
+// Add records a row and reports whether anything changed. second must not precede the previous row's. Old rows are
+// dropped according to keep.
 func (h *History) Add(second int64, row []uint64, keep Retention) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -64,8 +62,8 @@ func (h *History) Add(second int64, row []uint64, keep Retention) bool {
 	return true
 }
 
-// Shift adds a row to all that was noted, for an object that has grown by what always was so. By less than it
-// has, samples may come out below 0, in two's complement: they are right in the sum with those of the node where it went.
+// Shift adds an offset to every recorded row, for counts that moved to or from another node. A negative offset may make
+// samples wrap below 0, but their sum across nodes stays correct.
 func (h *History) Shift(by []uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -79,9 +77,9 @@ func (h *History) Shift(by []uint64) {
 	}
 }
 
-const minRows = 16 // below, thinning is not worth it
+const minRows = 16 // shorter histories are not downsampled
 
-// WithRates is keep with what rates need, however coarse keep is.
+// WithRates extends keep to include the per-second samples that rates need.
 func (keep Retention) WithRates() Retention {
 	if len(keep) > 0 && keep[0].Age > RateWindow && keep[0].Step == 1 {
 		return keep
@@ -89,7 +87,7 @@ func (keep Retention) WithRates() Retention {
 	return slices.Concat(Shortest, keep)
 }
 
-// Rows is how many rows the spans have at most.
+// Rows returns the maximum number of rows that the retention keeps.
 func (keep Retention) Rows() (n int) {
 	from := int64(0)
 	for _, s := range keep {
@@ -99,7 +97,7 @@ func (keep Retention) Rows() (n int) {
 	return n
 }
 
-// differs compares row with the last, and makes room for columns that change for the first time.
+// differs compares row with the last row, and allocates columns that change for the first time.
 func (h *History) differs(row []uint64) (differs bool) {
 	last := h.values[max(0, len(h.values)-len(h.changed)):]
 	var fresh []int
@@ -127,13 +125,13 @@ func (h *History) differs(row []uint64) (differs bool) {
 	return true
 }
 
-// thin drops the rows that are too old, and those that later ones of their step replace.
+// thin drops expired rows and keeps only the last row in each step.
 func (h *History) thin(now int64, keep Retention) {
 	width, kept := len(h.changed), 0
 	for i, at := range h.times {
 		step := keep.step(now - at)
 		if i+1 < len(h.times) && (step == 0 || h.times[i+1]/step == at/step) {
-			if step == 0 { // what is before the first row is as it was
+			if step == 0 { // fold the expired row into the baseline
 				for j, c := range h.changed {
 					h.first[c] = h.values[i*width+j]
 				}
@@ -150,7 +148,7 @@ func (h *History) thin(now int64, keep Retention) {
 	}
 }
 
-// step is how far apart samples of that age are; 0: there are none.
+// step returns the sample interval at the given age, or 0 if such samples have expired.
 func (keep Retention) step(age int64) int64 {
 	for _, s := range keep {
 		if age <= s.Age {
@@ -170,12 +168,12 @@ func (h *History) at(second int64, column int) uint64 {
 	return h.values[row*len(h.changed)+i]
 }
 
-// quiet says whether nothing has changed since a second.
+// quiet reports whether nothing has changed after the given second.
 func (h *History) quiet(since int64) bool {
 	return len(h.times) == 0 || h.times[len(h.times)-1] <= since
 }
 
-// Without is in which part of the RateWindow up to a second a column was 0.
+// Without returns the fraction of the rate window, ending at second, during which a column was 0.
 func (h *History) Without(column int, second int64) float64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()

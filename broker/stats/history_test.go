@@ -7,7 +7,7 @@ import (
 
 var keepAll = Retention{{1 << 40, 1}}
 
-// What is read is what was noted, whichever columns changed when.
+// A History returns the recorded values, whichever columns change and when.
 func TestAHistoryHasWhatWasNoted(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	var h History
@@ -15,7 +15,7 @@ func TestAHistoryHasWhatWasNoted(t *testing.T) {
 	var noted [seconds][width]uint64
 	row := make([]uint64, width)
 	for s := range noted {
-		for range 2 { // the later one of a second counts
+		for range 2 { // the last row of a second wins
 			if c := rng.IntN(3 * width); c < width && s > 10*c {
 				row[c] += uint64(rng.IntN(9))
 			}
@@ -34,7 +34,7 @@ func TestAHistoryHasWhatWasNoted(t *testing.T) {
 	}
 }
 
-// Old samples are apart, but never wrong at the end of a step; there are never more than was said.
+// Old samples are downsampled but stay exact at the end of each step, and the row count is bounded.
 func TestAHistoryForgetsInSteps(t *testing.T) {
 	keep := Retention{{60, 1}, {600, 10}}
 	var h History
@@ -94,13 +94,13 @@ func TestRates(t *testing.T) {
 	if f = h.Figures(schema, []uint64{50, 50}, 100, &Ranges{}); f.To != nil || f.Rate(schema, 0) != 0 {
 		t.Errorf("long after: %+v", f)
 	}
-	h.Add(101, []uint64{0, 0}, keepAll) // the counters began anew
+	h.Add(101, []uint64{0, 0}, keepAll) // the counters were reset
 	if f = h.Figures(schema, nil, 101, &Ranges{}); f.Rate(schema, 0) != 0 || f.Rate(schema, 1) != -10 {
 		t.Errorf("anew: %v and %v, want 0 and -10", f.Rate(schema, 0), f.Rate(schema, 1))
 	}
 }
 
-// Averages are those of the samples, and stay when they say so.
+// Averages must agree with the samples for as long as they are reported to be valid.
 func TestAveragesAreThoseOfTheSamples(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	schema := make(Schema, 3) // the last column never changes

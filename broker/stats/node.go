@@ -2,16 +2,16 @@ package stats
 
 import "sync/atomic"
 
-// Churn is what comes and goes. Its text is RabbitMQ's name in churn_rates.
+// Churn is a kind of lifecycle event. Its String is RabbitMQ's name in churn_rates.
 type Churn uint8
 
-// What comes and goes on a node.
+// Churn events.
 const (
 	ConnectionCreated Churn = iota
 	ConnectionClosed
 	ChannelCreated
 	ChannelClosed
-	QueueDeclared // asked for, also when it was there
+	QueueDeclared // includes redeclarations
 	QueueCreated
 	QueueDeleted
 	churns
@@ -23,8 +23,7 @@ var churnNames = [churns]string{
 
 func (c Churn) String() string { return churnNames[c] }
 
-// Node counts what one node does. All of its fields may be used by any goroutine; its
-// zero value is ready.
+// Node holds the counters of one node. The zero value is ready, and all fields are safe for concurrent use.
 type Node struct {
 	Protocol // AMQP 0-9-1 only; see ForProtocol and the Total methods
 
@@ -32,8 +31,8 @@ type Node struct {
 	churn       [churns]atomic.Uint64
 	deadLetters [queueTypes][strategies][reasons]atomic.Uint64
 
-	Blocked   atomic.Int64  // connections whose publishes wait for the end of an alarm
-	Crowded   atomic.Uint64 // connections that were refused, since too many of their address had not logged in
+	Blocked   atomic.Int64  // connections blocked by a resource alarm
+	Crowded   atomic.Uint64 // connections rejected by the per-address handshake limit
 	Waits     [WaitCauses]Waits
 	Exchanges Exchanges
 	VHosts    VHosts
@@ -44,13 +43,13 @@ type Node struct {
 	DroppedAnnotations atomic.Uint64 // modified outcomes whose annotations a queue had no space for
 }
 
-// AddChurn counts n of c.
+// AddChurn adds count to the counter for c.
 func (n *Node) AddChurn(c Churn, count int) { n.churn[c].Add(uint64(count)) }
 
-// Churn is how often c happened.
+// Churn returns the counter for c.
 func (n *Node) Churn(c Churn) uint64 { return n.churn[c].Load() }
 
-// Churns are all of them, by Churn.
+// Churns returns all churn counters, indexed by Churn.
 func (n *Node) Churns() (counts [churns]uint64) {
 	for c := range counts {
 		counts[c] = n.churn[c].Load()
@@ -58,14 +57,14 @@ func (n *Node) Churns() (counts [churns]uint64) {
 	return counts
 }
 
-// Strategy says how safely a dead letter travels, in RabbitMQ's words.
+// Strategy is RabbitMQ's dead-letter strategy.
 type Strategy uint8
 
-// What may become of a message that dies.
+// Dead-letter strategies.
 const (
-	Disabled    Strategy = iota // its queue has no dead-letter exchange: it is dropped
-	AtMostOnce                  // not Warren's way; there for its label
-	AtLeastOnce                 // kept until it is safe in its targets
+	Disabled    Strategy = iota // no dead-letter exchange, so the message is dropped
+	AtMostOnce                  // not used by Warren; defined for its metric label
+	AtLeastOnce                 // kept until the target queues confirm it
 	strategies
 )
 
@@ -73,10 +72,10 @@ func (s Strategy) String() string {
 	return [strategies]string{"disabled", "at_most_once", "at_least_once"}[s]
 }
 
-// Death is why a message left its queue for a dead-letter exchange, or that it arrived.
+// Death is a dead-lettering event: the reason why a message was dead-lettered, or Arrived.
 type Death uint8
 
-// The deaths, and Arrived for letters that are safe in their targets.
+// Dead-lettering events. Arrived means that the target queues confirmed the message.
 const (
 	MaxLen Death = iota
 	Expired
@@ -90,12 +89,12 @@ func (d Death) String() string {
 	return [reasons]string{"maxlen", "expired", "rejected", "delivery_limit", "confirmed"}[d]
 }
 
-// AddDeadLetters counts deaths.
+// AddDeadLetters adds count to a dead-letter counter.
 func (n *Node) AddDeadLetters(t QueueType, s Strategy, d Death, count int) {
 	n.deadLetters[t][s][d].Add(uint64(count))
 }
 
-// DeadLetters is how many there were.
+// DeadLetters returns the value of a dead-letter counter.
 func (n *Node) DeadLetters(t QueueType, s Strategy, d Death) uint64 {
 	return n.deadLetters[t][s][d].Load()
 }

@@ -9,10 +9,10 @@ const AMQP091 = "amqp091"
 type Protocol struct {
 	messages [queueTypes]Messages
 
-	Sizes       Sizes        // of published messages
+	Sizes       Sizes        // sizes of published messages
 	Connections atomic.Int64 // open connections
 	Publishers  atomic.Int64 // open channels, or connections without channels, that have published
-	Consumers   atomic.Int64 // of queues
+	Consumers   atomic.Int64 // queue consumers
 	Subscribers atomic.Int64 // MQTT connections that have at least one subscription
 }
 

@@ -2,14 +2,14 @@ package stats
 
 import "sync"
 
-// registry has the counters of objects that were used, by their names. Those of an
-// object that is gone go with Forget, so there are never more than there are objects.
+// registry holds per-object counters by name, created on first use. Forget removes those of deleted objects, which
+// bounds its size.
 type registry[K comparable, V any] struct {
 	mu sync.RWMutex
 	of map[K]*V
 }
 
-// Of are the counters of an object, which the caller may keep while it lives.
+// Of returns an object's counters, creating them if necessary. The caller may keep them while the object exists.
 func (r *registry[K, V]) Of(name K) *V {
 	r.mu.RLock()
 	v := r.of[name]
@@ -36,7 +36,7 @@ func (r *registry[K, V]) Forget(name K) {
 	delete(r.of, name)
 }
 
-// All shows all objects that were used, in no order. f must not call the registry.
+// All calls f for every object, in no particular order. f must not call the registry.
 func (r *registry[K, V]) All(f func(name K, v *V)) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

@@ -2,7 +2,7 @@ package stats
 
 import "slices"
 
-// Family is a group of figures whose samples are asked for together.
+// Family is a group of metrics whose samples are requested together.
 type Family uint8
 
 // The families, as the HTTP API names them: lengths_age, msg_rates_age, data_rates_age, node_stats_age.
@@ -14,24 +14,24 @@ const (
 	Families
 )
 
-// Schema names the figures of a kind of object, in the order of their rows.
+// Schema lists the metrics of one kind of object, in their order within a row.
 type Schema []Column
 
-// Column is one figure. Its name is RabbitMQ's.
+// Column describes one metric, using RabbitMQ's name for it.
 type Column struct {
 	Name   string
 	Family Family
-	Falls  bool // it is no counter
+	Falls  bool // a gauge, not a counter
 }
 
-// MessageSchema is message_stats, as Row makes it of a Tally.
+// MessageSchema lists the fields of message_stats; see Tally.Row.
 var MessageSchema = Schema{
 	{Name: "publish", Family: Rates}, {Name: "confirm", Family: Rates}, {Name: "return_unroutable", Family: Rates}, {Name: "drop_unroutable", Family: Rates},
 	{Name: "deliver", Family: Rates}, {Name: "deliver_no_ack", Family: Rates}, {Name: "deliver_get", Family: Rates},
 	{Name: "get", Family: Rates}, {Name: "get_no_ack", Family: Rates}, {Name: "get_empty", Family: Rates}, {Name: "redeliver", Family: Rates}, {Name: "ack", Family: Rates},
 }
 
-// Row is a tally by MessageSchema.
+// Row returns the tally in MessageSchema order.
 func (t *Tally) Row() []uint64 {
 	return []uint64{
 		t[Publish], t[Confirm], t[Return], t[Drop],
@@ -40,29 +40,29 @@ func (t *Tally) Row() []uint64 {
 	}
 }
 
-// Row is how things stand, by MessageSchema.
+// Row returns the current values in MessageSchema order.
 func (m *Messages) Row() []uint64 {
 	t := m.Read()
 	return t.Row()
 }
 
-// LengthSchema is what there is in queues.
+// LengthSchema lists the queue length metrics.
 var LengthSchema = Schema{{"messages", Lengths, true}, {"messages_ready", Lengths, true}, {"messages_unacknowledged", Lengths, true}}
 
-// QueueSchema is what is sampled of a queue: its length, then what happened to its messages,
-// of which those that concern publishers alone are left out, and its dead letters.
+// QueueSchema lists the sampled metrics of a queue: lengths, message events (except those specific to publishers) and
+// pending dead letters.
 var QueueSchema = slices.Concat(LengthSchema, MessageSchema[:1], MessageSchema[ofPublishers:], Schema{{Name: "disk_reads", Family: Rates}, {"messages_dlx", Lengths, true}})
 
-// ofPublishers is how many columns of MessageSchema come before those of deliveries.
+// ofPublishers is the number of publisher columns at the start of MessageSchema.
 const ofPublishers = 4
 
-// Publishes is the column of QueueSchema that counts what has come to a queue.
+// Publishes is the index of the publish counter in QueueSchema.
 var Publishes = len(LengthSchema)
 
-// DeadLetters is the column of QueueSchema that says how many wait to leave.
+// DeadLetters is the index of the pending dead letter count in QueueSchema.
 var DeadLetters = len(QueueSchema) - 1
 
-// AppendQueueRow appends to a row how a queue stands, by QueueSchema.
+// AppendQueueRow appends a queue's values to row, in QueueSchema order.
 func AppendQueueRow(row []uint64, ready, unacked, deadLetters uint64, t *Tally) []uint64 {
 	return append(row,
 		ready+unacked, ready, unacked, t[Publish],

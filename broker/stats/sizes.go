@@ -2,16 +2,15 @@ package stats
 
 import "sync/atomic"
 
-// SizeBounds are the upper ends of the classes of messages by size, in bytes; there is
-// one more for what is larger than all of them.
+// SizeBounds are the upper bounds of the message size buckets, in bytes. A final bucket holds larger messages.
 var SizeBounds = [...]uint64{100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 50_000_000, 100_000_000}
 
 const sizeClasses = len(SizeBounds) + 1
 
-// SizeTally counts messages by size for one goroutine.
+// SizeTally is a histogram of message sizes. It is not safe for concurrent use.
 type SizeTally struct {
-	Classes [sizeClasses]uint64 // each without the smaller ones
-	Bytes   uint64              // of all together
+	Classes [sizeClasses]uint64 // bucket counts, not cumulative
+	Bytes   uint64              // total size
 }
 
 // Note counts one message.
@@ -24,7 +23,7 @@ func (t *SizeTally) Note(bytes uint64) {
 	t.Bytes += bytes
 }
 
-// Add counts what another has counted.
+// Add adds other to t.
 func (t *SizeTally) Add(other *SizeTally) {
 	for class, n := range other.Classes {
 		t.Classes[class] += n
@@ -32,13 +31,13 @@ func (t *SizeTally) Add(other *SizeTally) {
 	t.Bytes += other.Bytes
 }
 
-// Sizes counts messages by size for all.
+// Sizes is a histogram of message sizes that is safe for concurrent use.
 type Sizes struct {
 	classes [sizeClasses]atomic.Uint64
 	bytes   atomic.Uint64
 }
 
-// AddAll counts a tally.
+// AddAll adds t to the histogram.
 func (s *Sizes) AddAll(t *SizeTally) {
 	for class, n := range t.Classes {
 		if n > 0 {
@@ -48,7 +47,7 @@ func (s *Sizes) AddAll(t *SizeTally) {
 	s.bytes.Add(t.Bytes)
 }
 
-// Read is how things stand.
+// Read returns the current counts.
 func (s *Sizes) Read() (t SizeTally) {
 	for class := range t.Classes {
 		t.Classes[class] = s.classes[class].Load()

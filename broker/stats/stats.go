@@ -7,10 +7,10 @@ package stats
 
 import "sync/atomic"
 
-// QueueType tells apart the kinds of queues that messages come from.
+// QueueType is the queue type under which an event is counted.
 type QueueType uint8
 
-// The kinds of queues. NoQueue is for what happens before a message is in one.
+// Queue types. NoQueue is for events that occur before a message is enqueued.
 const (
 	NoQueue QueueType = iota
 	Classic
@@ -38,27 +38,26 @@ func TypeOf(name string) QueueType {
 	return Classic
 }
 
-// Event is what happens to messages. Its text is RabbitMQ's name in message_stats.
+// Event is a kind of message event. Its String is RabbitMQ's name in message_stats.
 type Event uint8
 
-// What happens to messages on their way in, of NoQueue, and on their way out, by the
-// type of their queue.
+// Message events. Publish events are counted under NoQueue, and delivery events under the queue's type.
 const (
-	Publish        Event = iota // taken from a client
-	PublishConfirm              // of those: on a channel with confirms
-	Routed                      // of those: to one queue at least
-	Return                      // unroutable, and given back as they were mandatory
-	Drop                        // unroutable, and not given back
-	Confirm                     // acknowledged to their publishers
+	Publish        Event = iota // received from a client
+	PublishConfirm              // received on a channel in confirm mode
+	Routed                      // routed to at least one queue
+	Return                      // unroutable and mandatory, so returned
+	Drop                        // unroutable and dropped
+	Confirm                     // confirmed to the publisher
 
-	Deliver      // to consumers that acknowledge
-	DeliverNoAck // to others
-	Get          // by basic.get that acknowledges
-	GetNoAck     // by others
+	Deliver      // delivered with manual acknowledgement
+	DeliverNoAck // delivered with no-ack
+	Get          // basic.get with manual acknowledgement
+	GetNoAck     // basic.get with no-ack
 	GetEmpty     // basic.get that found nothing
-	Redeliver    // of all those: once more
+	Redeliver    // delivered or fetched again
 	Ack          // acknowledged by clients
-	DiskRead     // read from disk on their way out, as they were in memory no more: of single queues alone
+	DiskRead     // read from disk for delivery; counted only per queue
 	events
 )
 
@@ -69,7 +68,7 @@ var eventNames = [events]string{
 
 func (e Event) String() string { return eventNames[e] }
 
-// Tally is how often each event happened, by Event.
+// Tally holds a count for each Event.
 type Tally [events]uint64
 
 // Add adds u to t.
@@ -79,16 +78,16 @@ func (t *Tally) Add(u *Tally) {
 	}
 }
 
-// DeliverGet is all that was handed out, as RabbitMQ's deliver_get.
+// DeliverGet returns RabbitMQ's deliver_get: all deliveries plus all successful gets.
 func (t *Tally) DeliverGet() uint64 { return t[Deliver] + t[DeliverNoAck] + t[Get] + t[GetNoAck] }
 
 // Messages counts events of one owner: a channel, or all queues of a type.
 type Messages struct{ n [events]atomic.Uint64 }
 
-// Add counts n of e.
+// Add adds n to the counter for e.
 func (m *Messages) Add(e Event, n uint64) { m.n[e].Add(n) }
 
-// AddAll counts a whole tally.
+// AddAll adds all counts in t.
 func (m *Messages) AddAll(t *Tally) {
 	for e, n := range t {
 		if n > 0 {
@@ -97,7 +96,7 @@ func (m *Messages) AddAll(t *Tally) {
 	}
 }
 
-// Read is how things stand.
+// Read returns the current counts.
 func (m *Messages) Read() (t Tally) {
 	for e := range t {
 		t[e] = m.n[e].Load()

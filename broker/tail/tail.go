@@ -4,36 +4,35 @@ package tail
 
 import "bytes"
 
-// Lines are some lines, the newest ones of many if the others are forgotten. They are ready
-// for use, by one goroutine at a time.
+// Lines is a FIFO buffer of text lines. The zero value is ready to use. It is not safe for concurrent use.
 type Lines struct {
-	text  []byte // each ends in a line feed
-	first int    // where the oldest begins
+	text  []byte // each line ends in a line feed
+	first int    // offset of the oldest line
 	n     int
 }
 
-// Add takes a line, which has no line feed.
+// Add appends a line, which must not contain a line feed.
 func (l *Lines) Add(line []byte) {
 	l.text = append(append(l.text, line...), '\n')
 	l.n++
 }
 
-// Forget drops the oldest line, which there must be.
+// Forget drops the oldest line. The buffer must not be empty.
 func (l *Lines) Forget() {
 	l.first += bytes.IndexByte(l.text[l.first:], '\n') + 1
 	l.n--
-	if l.first > l.Bytes() { // more is forgotten than kept
+	if l.first > l.Bytes() { // compact once over half the buffer is unused
 		l.text = l.text[:copy(l.text, l.text[l.first:])]
 		l.first = 0
 	}
 }
 
-// Len is how many there are, and Bytes how long they are.
+// Len returns the number of lines, and Bytes their total size.
 func (l *Lines) Len() int   { return l.n }
 func (l *Lines) Bytes() int { return len(l.text) - l.first }
 
-// Newest returns the newest lines, at most so many, the oldest first. They are good until
-// the next call of Add or Forget.
+// Newest returns up to the given number of most recent lines, oldest first. They are valid until the next Add or
+// Forget.
 func (l *Lines) Newest(most int) [][]byte {
 	lines := make([][]byte, min(l.n, most))
 	end := len(l.text)

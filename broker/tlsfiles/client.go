@@ -6,13 +6,12 @@ import (
 	"fmt"
 )
 
-// Client is what the node needs where it is a client itself: whom it trusts, and how it
-// shows who it is.
+// Client holds the TLS settings for outgoing connections: trusted CAs and a client certificate.
 type Client struct {
-	CA         string // PEM file with the authorities of servers; "": the system's
+	CA         string // PEM file of trusted CAs; "" uses the system roots
 	Unverified bool   // any server is trusted: RabbitMQ's verify_none
-	Cert, Key  string // PEM files; "": it shows no certificate
-	Password   string // of the key, where it is encrypted
+	Cert, Key  string // PEM files; "" means no client certificate
+	Password   string // for an encrypted key
 }
 
 // Config reads the files.

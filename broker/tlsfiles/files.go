@@ -14,33 +14,32 @@ import (
 	"strings"
 )
 
-// ClientCerts says what a listener wants of its clients' certificates.
+// ClientCerts is a listener's policy for client certificates.
 type ClientCerts uint8
 
 const (
-	NoClientCerts      ClientCerts = iota // none are asked for
-	VerifyClientCerts                     // one that is shown must be good: RabbitMQ's verify_peer
-	RequireClientCerts                    // there must be one: and fail_if_no_peer_cert
+	NoClientCerts      ClientCerts = iota // not requested
+	VerifyClientCerts                     // verified if presented: RabbitMQ's verify_peer
+	RequireClientCerts                    // required: verify_peer with fail_if_no_peer_cert
 )
 
-// Files are the PEM files that a TLS listener works with (B22), and how it uses them.
+// Files holds the PEM files and options of a TLS listener (compatibility row B22).
 type Files struct {
 	Cert, Key   string
-	Password    string // of the key, where it is encrypted
-	CA          string // of clients' certificates
+	Password    string // for an encrypted key
+	CA          string // trusted CAs for client certificates
 	ClientCerts ClientCerts
-	// Depth is how many authorities may stand between a client's certificate and a
-	// trusted one; nil: any number.
+	// Depth is the maximum number of intermediate CAs in a client's certificate chain. nil means unlimited.
 	Depth    *int
 	Versions Versions
-	Ciphers  []uint16     // of TLS 1.2; nil: Go's choice
-	Logger   *slog.Logger // slog.Default()
+	Ciphers  []uint16     // TLS 1.2 cipher suites; nil uses Go's defaults
+	Logger   *slog.Logger // default slog.Default()
 
 	// NoSessionTickets turns off TLS session resumption.
 	NoSessionTickets bool
 }
 
-// Validate says what does not fit together.
+// Validate reports missing or inconsistent settings.
 func (f Files) Validate() error {
 	switch {
 	case f.Cert == "" || f.Key == "":
@@ -53,13 +52,13 @@ func (f Files) Validate() error {
 	return nil
 }
 
-// Versions are those of TLS that are spoken; zero values are 1.2 and the newest.
+// Versions is the range of enabled TLS versions. Zero values mean TLS 1.2 and the newest version.
 type Versions struct{ Oldest, Newest uint16 }
 
-// versionNames are RabbitMQ's.
+// versionNames maps RabbitMQ's names to TLS versions.
 var versionNames = map[string]uint16{"tlsv1.2": tls.VersionTLS12, "tlsv1.3": tls.VersionTLS13}
 
-// ParseVersions reads RabbitMQ's list of TLS versions. Older ones than 1.2 are refused.
+// ParseVersions parses RabbitMQ's list of TLS versions. It rejects versions before 1.2.
 func ParseVersions(names []string) (v Versions, err error) {
 	for _, name := range names {
 		id, ok := versionNames[name]
@@ -74,8 +73,7 @@ func ParseVersions(names []string) (v Versions, err error) {
 	return v, nil
 }
 
-// ParseCiphers reads cipher suites by their names in OpenSSL or in the standard. Those
-// of TLS 1.3 are accepted and always on.
+// ParseCiphers parses OpenSSL or IANA cipher suite names. TLS 1.3 suites are accepted, but are always enabled.
 func ParseCiphers(names []string) (ids []uint16, err error) {
 	known := slices.Concat(tls.CipherSuites(), tls.InsecureCipherSuites())
 	for _, name := range names {
@@ -92,14 +90,14 @@ func ParseCiphers(names []string) (ids []uint16, err error) {
 	return ids, nil
 }
 
-// OpenSSLName is the name that OpenSSL, and with it rabbitmq.conf, gives a suite: ECDHE-RSA-AES128-GCM-SHA256
-// for TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256. Those of TLS 1.3 have the standard's there, too.
+// OpenSSLName converts an IANA suite name to the form used by OpenSSL and rabbitmq.conf, such as
+// ECDHE-RSA-AES128-GCM-SHA256 for TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256. TLS 1.3 names are unchanged.
 func OpenSSLName(name string) string {
 	if !strings.Contains(name, "_WITH_") {
 		return name
 	}
 	name = strings.TrimPrefix(name, "TLS_")
-	name = strings.TrimPrefix(strings.Replace(name, "_WITH_", "_", 1), "RSA_") // the key exchange that goes without saying
+	name = strings.TrimPrefix(strings.Replace(name, "_WITH_", "_", 1), "RSA_") // OpenSSL omits the RSA key exchange
 	name = strings.NewReplacer("AES_", "AES", "_CBC_", "_", "POLY1305_SHA256", "POLY1305", "3DES_EDE_CBC", "DES-CBC3").Replace(name)
 	return strings.ReplaceAll(name, "_", "-")
 }

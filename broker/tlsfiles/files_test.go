@@ -40,7 +40,7 @@ func TestWhatDoesNotFitTogetherIsRefused(t *testing.T) {
 	}
 }
 
-// shake does a handshake over a pipe, and says how it went for the server.
+// shake runs a handshake over a pipe and returns the server's result.
 func shake(t *testing.T, files tlsfiles.Files, client *tls.Config) (tls.ConnectionState, error) {
 	t.Helper()
 	config, err := files.Config()
@@ -91,7 +91,7 @@ func TestVersionsAndCiphers(t *testing.T) {
 	}
 }
 
-// Every suite of TLS 1.2 that Go has is known by the name that this machine's OpenSSL gives it.
+// Every TLS 1.2 suite in Go can be selected by the name that the installed OpenSSL uses.
 func TestCipherNamesAreOpenSSLs(t *testing.T) {
 	out, err := exec.Command("openssl", "ciphers", "-stdname", "ALL").Output()
 	if errors.Is(err, exec.ErrNotFound) {
@@ -141,7 +141,7 @@ func TestDepth(t *testing.T) {
 	}
 }
 
-// Keys as OpenSSL encrypts them, now and in old times.
+// Covers OpenSSL's current and legacy key encryption formats.
 func TestEncryptedKeys(t *testing.T) {
 	for name, args := range map[string][]string{
 		"PKCS #8, AES":        {"pkcs8", "-topk8", "-v2", "aes-256-cbc"},

@@ -47,7 +47,7 @@ func KeyPair(cert, key []byte, password string) (_ tls.Certificate, err error) {
 	return tls.X509KeyPair(cert, key)
 }
 
-// decrypt returns a PEM file with its encrypted key in the clear; others stay as they are.
+// decrypt decrypts the encrypted key in a PEM file. Other blocks are unchanged.
 func decrypt(file []byte, password string) ([]byte, error) {
 	var plain []byte
 	for {
@@ -75,7 +75,7 @@ func decrypt(file []byte, password string) ([]byte, error) {
 	}
 }
 
-// What an encrypted key of PKCS #8 is made of (RFC 5958, and PBES2 of RFC 8018).
+// The ASN.1 structures of an encrypted PKCS #8 key (RFC 5958, and PBES2 in RFC 8018).
 type (
 	encryptedKey struct {
 		Algorithm pkix.AlgorithmIdentifier
@@ -99,7 +99,7 @@ var (
 		"": sha1.New, "1.2.840.113549.2.7": sha1.New, "1.2.840.113549.2.9": sha256.New,
 		"1.2.840.113549.2.10": sha512.New384, "1.2.840.113549.2.11": sha512.New,
 	}
-	// ciphers are those that OpenSSL encrypts keys with.
+	// ciphers lists the ciphers that OpenSSL uses to encrypt keys, by object identifier.
 	ciphers = map[string]struct {
 		keyBytes int
 		block    func(key []byte) (cipher.Block, error)
@@ -147,7 +147,7 @@ func decryptPKCS8(der []byte, password string) ([]byte, error) {
 	return decryptCBC(block, iv, key.Data)
 }
 
-// parameters reads those of an algorithm, which must be the one that is supported.
+// parameters checks that a is the supported algorithm and decodes its parameters.
 func parameters(a pkix.AlgorithmIdentifier, supported asn1.ObjectIdentifier, to any) error {
 	if !a.Algorithm.Equal(supported) {
 		return fmt.Errorf("the private key is encrypted with algorithm %v; only %v is supported", a.Algorithm, supported)
@@ -162,7 +162,7 @@ func unmarshal(der []byte, to any) error {
 	return nil
 }
 
-// decryptCBC also takes the padding off, which tells most wrong passwords.
+// decryptCBC decrypts data and removes the padding. Invalid padding reveals most wrong passwords.
 func decryptCBC(block cipher.Block, iv, data []byte) ([]byte, error) {
 	size := block.BlockSize()
 	if len(iv) != size || len(data) == 0 || len(data)%size != 0 {

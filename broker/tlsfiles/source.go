@@ -10,23 +10,23 @@ import (
 	"time"
 )
 
-// source is what was read last from Files. They are looked at with each client: those
-// that have changed count from then on, those that cannot be read do not.
+// source caches the configuration loaded from Files. It checks the files for changes on every handshake, and keeps the
+// previous configuration if reloading fails.
 type source struct {
 	files Files
 
 	mu     sync.Mutex
-	seen   [3]stamp // of Cert, Key and CA, when they were read or tried
+	seen   [3]stamp // Cert, Key and CA at the last load attempt
 	config *tls.Config
 }
 
-// stamp tells one content of a file from the next.
+// stamp identifies a version of a file.
 type stamp struct {
 	changed time.Time
 	size    int64
 }
 
-// Config reads the files, and makes the configuration for a listener of them.
+// Config loads the files and returns a TLS configuration for a listener.
 func (f Files) Config() (*tls.Config, error) {
 	if err := f.Validate(); err != nil {
 		return nil, err
@@ -60,7 +60,7 @@ func (s *source) current() *tls.Config {
 	if s.stamps() == s.seen {
 		return s.config
 	}
-	if err := s.load(); err != nil { // a pair may be half written: the next change is tried again
+	if err := s.load(); err != nil { // the files may be half written; the next change triggers a retry
 		s.files.Logger.Error("cannot reload TLS files; keeping the previous certificate", "error", err)
 		return s.config
 	}
@@ -101,15 +101,15 @@ func (s *source) load() error {
 	return nil
 }
 
-// checkDepth refuses a client whose certificate is too far from a trusted authority.
+// checkDepth rejects a client certificate with too many intermediate CAs.
 func (f *Files) checkDepth(state tls.ConnectionState) error {
 	for _, chain := range state.VerifiedChains {
-		if len(chain)-2 <= *f.Depth { // but for the client and the one that is trusted
+		if len(chain)-2 <= *f.Depth { // excluding the leaf and the root
 			return nil
 		}
 	}
 	if len(state.VerifiedChains) == 0 {
-		return nil // no certificate was shown, and none is needed
+		return nil // the client certificate is optional and was not sent
 	}
 	return fmt.Errorf("the certificate chain exceeds the configured depth of %d", *f.Depth)
 }

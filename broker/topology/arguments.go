@@ -8,9 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 )
 
-// The queue types that x-queue-type may name. Warren keeps classic and quorum
-// queues alike: replicated when durable, with every feature of both. A stream is
-// another thing: it has arguments of its own, and few of a queue's.
+// The values of x-queue-type. Warren implements classic and quorum queues the same way: they are replicated if durable,
+// and have the features of both types. Streams have their own arguments and support few queue arguments.
 const (
 	classic = "classic"
 	quorum  = "quorum"
@@ -19,8 +18,8 @@ const (
 	queueType = "x-queue-type"
 )
 
-// argument is a queue argument that the broker knows: whether a queue may carry it and
-// how its value is checked. Arguments that are not listed are kept and never looked at.
+// argument describes a known queue argument: the queue types that allow it and its validator. Unknown arguments are
+// stored and ignored.
 type argument struct {
 	name  string
 	of    kinds
@@ -36,7 +35,7 @@ const (
 	all = queues | streams
 )
 
-// arguments is in RabbitMQ's order, because the first fault is the one that is told.
+// arguments is in RabbitMQ's order, because only the first error is reported.
 var arguments = [...]argument{
 	{"x-expires", queues, checkExpires},
 	{"x-message-ttl", queues, checkTTL},
@@ -64,7 +63,7 @@ var arguments = [...]argument{
 		oneOf("invalid_queue_locator_arg", "client-local", "balanced", "random", "least-leaders", "min-masters")},
 	{"x-queue-master-locator", queues, nil},
 	{"x-member-placement-tag", queues, checkPlacementTag},
-	// RabbitMQ does not look at the values of these; what means nothing counts as not said.
+	// RabbitMQ does not validate these. An invalid value is treated as unset.
 	{"x-delivery-limit", queues, nil},
 	{"x-delayed-retry-type", queues, nil},
 	{"x-delayed-retry-min", queues, nil},
@@ -77,7 +76,7 @@ const (
 	filterSize         = "x-stream-filter-size-bytes"
 )
 
-// checkQueueArguments refuses what RabbitMQ refuses when a queue is made.
+// checkQueueArguments validates the arguments of a new queue as RabbitMQ does.
 func checkQueueArguments(q *Queue, at uint64) error {
 	r := queueNamed(q.VHost, q.Name)
 	if err := checkNameArgument(deadLetterExchange, q.Arguments, r); err != nil {
@@ -129,7 +128,7 @@ func belongsToAType(name string) bool {
 	return slices.Contains(typeArguments[classic], name) || slices.Contains(typeArguments[quorum], name) || slices.Contains(typeArguments[stream], name)
 }
 
-// checkStream refuses what no stream can be.
+// checkStream rejects queue properties that streams do not support.
 func checkStream(q *Queue, r resource) error {
 	invalid := func(property string) error {
 		return refuse(ErrPreconditionFailed, "invalid property '%s' for %v", property, r)
@@ -164,7 +163,7 @@ func checkNameArgument(name string, args Arguments, r resource) error {
 	return nil
 }
 
-// The checks return a fault as an Erlang term, "" when there is none.
+// The validators below return an error as an Erlang term, or "" if the value is valid.
 
 func checkInteger(v any) (int64, string) {
 	n, ok := Integer(v)

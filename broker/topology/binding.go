@@ -80,8 +80,8 @@ func (b *Binding) destination() resource {
 	return queueNamed(b.VHost, b.Destination)
 }
 
-// Identity is what two bindings of one source share only if they are the same. Its
-// order is the one in which bindings are listed.
+// Identity returns a key that identifies the binding among those with the same source. Bindings are listed in the order
+// of this key.
 func (b *Binding) Identity() string {
 	w := writer{}
 	w.bool(b.ToExchange)
@@ -116,7 +116,7 @@ func (v *vhost) link(key string, b *Binding) {
 	v.to[b.end()][b.Source+"\x00"+key] = b
 }
 
-// removeBindings removes bs and names the sources that lost one, each once, in order.
+// removeBindings removes bs and returns their source exchanges, in order and without duplicates.
 func (v *vhost) removeBindings(bs bindings, changes []Change) ([]string, []Change) {
 	var sources []string
 	for _, key := range slices.Sorted(maps.Keys(bs)) {

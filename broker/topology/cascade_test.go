@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// story writes changes down for comparison.
+// story formats changes for comparison.
 func story(changes []Change) []string {
 	var lines []string
 	for _, c := range changes {
@@ -120,7 +120,7 @@ func TestAResultKnowsWhatWasAskedFor(t *testing.T) {
 		{DeclareExchange{Exchange: Exchange{VHost: "/", Name: "d", Type: "x-delayed-message", Durable: true, Arguments: Arguments{"x-delayed-type": "direct"}}, Group: 1}, "+x d"},
 		{bindQueue("x", "q", "k", nil), "+b x>q"},
 		{bindQueue("x", "q", "k", nil), ""},
-		{Unbind(bindQueue("x", "q", "k", nil)), "-b x>q"}, // and the exchange with it
+		{Unbind(bindQueue("x", "q", "k", nil)), "-b x>q"}, // also deletes the exchange
 		{exchange("y", Direct), "+x y"},
 		{bindQueue("y", "q", "k", nil), "+b y>q"},
 		{DeleteQueue{VHost: "/", Name: "q"}, "-q q"}, // with its binding
@@ -138,7 +138,7 @@ func TestAResultKnowsWhatWasAskedFor(t *testing.T) {
 	}
 }
 
-// checkIndexes holds the indexes of top against each other.
+// checkIndexes checks that the indexes of top are consistent.
 func checkIndexes(t testing.TB, top *Topology) {
 	t.Helper()
 	queues, owned, homed := 0, 0, 0

@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// maxDepth bounds the nesting of tables and arrays: twice what the wire lets in.
+// maxDepth limits the nesting of tables and arrays. It is twice the wire decoder's limit.
 const maxDepth = 64
 
-// errCorrupt is what every malformed encoding comes back as.
+// errCorrupt is the error for any malformed encoding.
 var errCorrupt = errors.New("topology: corrupt encoding")
 
 // writer appends values; equal values give equal bytes.
@@ -39,8 +39,8 @@ func (w *writer) bool(b bool) {
 	}
 }
 
-// value writes AMQP's type letter and the value. A value of no AMQP type is a bug
-// of the caller: checkArgumentsValid and the wire's decoder let none through.
+// value writes the AMQP type tag and the value. An unsupported type is a bug in the caller, because checkArgumentsValid
+// and the wire decoder never let one through.
 func (w *writer) value(v any) {
 	switch v := v.(type) {
 	case nil:
@@ -107,7 +107,7 @@ func (w *writer) value(v any) {
 	}
 }
 
-// checkArgumentsValid refuses what could not be encoded and decoded again.
+// checkArgumentsValid rejects arguments that would not survive encoding and decoding.
 func checkArgumentsValid(args Arguments, r resource) error {
 	if !valid(args, 0) {
 		return refuse(ErrPreconditionFailed, "invalid arguments for %v", r)
@@ -138,7 +138,7 @@ func valid(v any, depth int) bool {
 	return FieldType(v) != ""
 }
 
-// reader takes values off the front of buf. After the first fault it gives zeros and keeps err.
+// reader decodes values from the front of buf. After the first error, it keeps err and returns zero values.
 type reader struct {
 	buf []byte
 	err error
@@ -193,7 +193,7 @@ func (r *reader) bool() bool {
 	return b == 1
 }
 
-// count is a number of things of which each takes at least one byte.
+// count reads an element count, which cannot exceed the number of remaining bytes.
 func (r *reader) count() int { return int(r.uint(uint64(len(r.buf)))) }
 
 func (r *reader) string() string { return string(r.take(r.count())) }
@@ -278,7 +278,7 @@ func (r *reader) array(depth int) []any {
 	return a
 }
 
-// end reports the first fault, or bytes that nothing asked for.
+// end returns the first decoding error, or an error if there are trailing bytes.
 func (r *reader) end() error {
 	if r.err == nil && len(r.buf) > 0 {
 		r.fail("bytes behind the end")

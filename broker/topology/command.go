@@ -8,43 +8,43 @@ import (
 // Command is one change of the definitions: one of the types below.
 type Command interface{ command() }
 
-// DeclareVHost makes a vhost with the predeclared exchanges; an existing one stays as it is.
+// DeclareVHost creates a vhost with the predeclared exchanges. An existing vhost is left unchanged.
 type DeclareVHost struct {
 	VHost VHost
-	Max   uint64 // vhosts of the cluster; see Limits
+	Max   uint64 // cluster-wide vhost limit; see Limits
 }
 
-// UpdateVHost replaces what a vhost says of itself; a missing one is refused.
+// UpdateVHost replaces a vhost's metadata. It fails if the vhost does not exist.
 type UpdateVHost struct{ VHost VHost }
 
-// DeleteVHost removes a vhost and all that is in it; a missing one is fine, a protected one is refused.
+// DeleteVHost removes a vhost and its contents, if it exists. It fails if the vhost is protected.
 type DeleteVHost struct{ Name string }
 
-// SetVHostLimits replaces the limits of a vhost: MaxQueues, MaxConnections and the Quotas. What is
-// missing or negative is not limited.
+// SetVHostLimits replaces the limits of a vhost: MaxQueues, MaxConnections and the Quotas. A missing or negative value
+// means unlimited.
 type SetVHostLimits struct {
 	VHost  string
 	Limits map[string]int64
 }
 
-// SetPolicy makes or replaces a policy or an operator policy.
+// SetPolicy creates or replaces a policy or an operator policy.
 type SetPolicy struct {
 	VHost    string
 	Operator bool
 	Policy   policy.Policy
 }
 
-// ClearPolicy removes a policy or an operator policy; a missing one is refused.
+// ClearPolicy removes a policy or an operator policy. It fails if the policy does not exist.
 type ClearPolicy struct {
 	VHost    string
 	Operator bool
 	Name     string
 }
 
-// SetParameter makes or replaces a parameter.
+// SetParameter creates or replaces a parameter.
 type SetParameter struct{ Parameter Parameter }
 
-// ClearParameter removes a parameter; a missing one is refused.
+// ClearParameter removes a parameter. It fails if the parameter does not exist.
 type ClearParameter struct{ VHost, Component, Name string }
 
 // DeclareExchange makes an exchange or finds an equivalent one. An exchange that
@@ -52,14 +52,14 @@ type ClearParameter struct{ VHost, Component, Name string }
 type DeclareExchange struct {
 	Exchange Exchange
 	Group    uint64
-	Max      uint64 // exchanges of the cluster; see Limits
+	Max      uint64 // cluster-wide exchange limit; see Limits
 	Legacy   bool   // see Exchange.HasLegacyArguments; must not be proposed below level 4
 }
 
-// DeleteExchange removes an exchange; a missing one is fine.
+// DeleteExchange removes an exchange, if it exists.
 type DeleteExchange struct {
 	VHost, Name string
-	IfUnused    bool // refuse while bindings lead from it
+	IfUnused    bool // fail if it is the source of any binding
 }
 
 // DeclareQueue makes a queue or finds an equivalent one, which is returned as it is.
@@ -67,42 +67,41 @@ type DeleteExchange struct {
 type DeclareQueue struct {
 	Queue       Queue
 	ServerNamed bool
-	Max         uint64 // queues of the cluster; see Limits
+	Max         uint64 // cluster-wide queue limit; see Limits
 	Legacy      bool   // see Queue.HasLegacyArguments; must not be proposed below level 4
 }
 
-// ReviseQueue gives a queue the arguments of another declaration, as Revise says.
+// ReviseQueue updates a queue's arguments from a new declaration; see Revise.
 type ReviseQueue struct{ Queue Queue }
 
-// DeleteQueue removes a queue. A missing one is fine, and so is one of that name
-// with another ID: the queue that was meant is gone. Connection is who asks, ""
-// for the broker itself, which may delete exclusive queues, too.
+// DeleteQueue removes a queue. It does nothing if the queue is missing or now has a different ID. Connection is the
+// requesting connection, or "" for the broker, which may also delete exclusive queues.
 type DeleteQueue struct {
 	VHost, Name string
-	ID          queue.ID // 0: whichever has the name
+	ID          queue.ID // 0 matches any ID
 	Connection  string
 }
 
 // DeleteOwned removes the exclusive queues of a connection that has ended.
 type DeleteOwned struct{ Owner string }
 
-// DropTransient removes the queues that lived in the memory of a node's earlier processes.
+// DropTransient removes the in-memory queues that a node lost when it restarted.
 type DropTransient struct {
 	Home        string
 	BeforeEpoch uint64
 }
 
-// DropVolatile removes the exchanges that are not durable, with their bindings, of the
-// serials up to one: no process that was in the cluster at their declaration is left.
+// DropVolatile removes non-durable exchanges with serials up to Through, and their bindings. It is used once every node
+// process that was running at their declaration has exited.
 type DropVolatile struct{ Through uint64 }
 
-// Bind adds a binding; an existing one is fine.
+// Bind adds a binding, unless it already exists.
 type Bind struct {
 	Binding    Binding
-	Connection string // who asks: an exclusive queue is bound by its owner alone
+	Connection string // the requesting connection; only its owner may bind an exclusive queue
 }
 
-// Unbind removes a binding; a missing one is fine.
+// Unbind removes a binding, if it exists.
 type Unbind struct {
 	Binding    Binding
 	Connection string

@@ -13,7 +13,7 @@ import (
 // commandVersion is the first byte of an encoded command. A decoder refuses versions it does not know.
 const commandVersion = 1
 
-// The second byte says which command it is. Numbers are never used again.
+// Command kinds, stored in the second byte. Numbers are never reused.
 const (
 	kindDeclareVHost = iota + 1
 	kindDeleteVHost
@@ -39,8 +39,8 @@ const (
 	kindOrderBindings
 )
 
-// EncodeCommand is the form of a command in the meta group's log: a version byte, a
-// kind, the fields in order. Arguments must be a field table as Arguments says.
+// EncodeCommand encodes a command for the meta group's log: a version byte, the kind, and the fields in order. Argument
+// values must have the types listed for Arguments.
 func EncodeCommand(c Command) []byte {
 	w := &writer{buf: []byte{commandVersion}}
 	switch c := c.(type) {
@@ -277,7 +277,7 @@ func (r *reader) policy() policy.Policy {
 	}
 }
 
-// The vhost of what follows is written once, before it, by whoever writes it.
+// The methods below omit the vhost name. The caller writes it once, beforehand.
 
 // An exchange has two flags, which share one byte: this one and flagSinceLevel3.
 const flagInternal = 1

@@ -66,11 +66,11 @@ var optionalAtLevel1 = map[string][]string{
 	},
 }
 
-// checkArgumentEquivalent compares one argument of a thing with that of its redeclaration.
+// checkArgumentEquivalent compares one argument of a queue or exchange with its redeclaration.
 func checkArgumentEquivalent(name string, r resource, current, declared Arguments) error {
 	was, had := current[name]
 	is, has := declared[name]
-	if name == queueType { // RabbitMQ 4 gives every declaration the type that it does not name
+	if name == queueType { // RabbitMQ 4 fills in a missing queue type
 		if !had {
 			was, had = classic, true
 		}
@@ -91,7 +91,7 @@ func checkArgumentEquivalent(name string, r resource, current, declared Argument
 	}
 }
 
-// typed is how an argument is told that only one side has.
+// typed formats an argument for the error that reports it as present on only one side.
 func typed(v any, present bool) string {
 	if !present {
 		return "none"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// The kinds of refusal, each with AMQP's reply code.
+// Error kinds, with their AMQP reply codes.
 var (
 	ErrNotFound           = errors.New("not found")           // 404
 	ErrPreconditionFailed = errors.New("precondition failed") // 406
@@ -14,8 +14,8 @@ var (
 	ErrNotAllowed         = errors.New("not allowed")         // 530
 )
 
-// Error is a refusal: its kind for errors.Is, and RabbitMQ's explanation to the
-// letter, without the name of the code.
+// Error is a rejected operation. Kind is for errors.Is, and Text is RabbitMQ's exact message without the reply code's
+// name.
 type Error struct {
 	Kind error
 	Text string
@@ -28,7 +28,7 @@ func refuse(kind error, format string, args ...any) error {
 	return &Error{Kind: kind, Text: fmt.Sprintf(format, args...)}
 }
 
-// resource is how RabbitMQ names a thing in its texts.
+// resource formats a queue or exchange name as in RabbitMQ's error messages.
 type resource struct{ kind, vhost, name string }
 
 func (r resource) String() string {

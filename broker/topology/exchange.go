@@ -60,11 +60,10 @@ func (t *Topology) declareExchange(c DeclareExchange) (Result, error) {
 	return Result{Exchange: &x, Created: true, Changes: changes}, nil
 }
 
-// A declaration is checked in RabbitMQ's order, in which a client's rights are asked
-// for in between: CheckDeclared before the right to configure it, then equivalence or
-// CheckNewExchange, then the rights that its alternate exchange takes, then the rest.
+// A declaration is validated in RabbitMQ's order, interleaved with permission checks: CheckDeclared, the configure
+// permission, equivalence or CheckNewExchange, the permissions for the alternate exchange, then everything else.
 
-// CheckDeclared refuses a type that there is none of, and the default exchange.
+// CheckDeclared rejects an unknown exchange type and the default exchange.
 func CheckDeclared(x *Exchange) error {
 	if err := checkExchangeType(x.Type); err != nil {
 		return err
@@ -72,7 +71,7 @@ func CheckDeclared(x *Exchange) error {
 	return checkNotDefault(x.Name)
 }
 
-// CheckNewExchange refuses a reserved name, and an alternate exchange that is no name.
+// CheckNewExchange rejects a reserved name, and an alternate-exchange argument that is not a string.
 func CheckNewExchange(x *Exchange) error {
 	if err := checkName("exchange", x.Name); err != nil {
 		return err
@@ -80,7 +79,7 @@ func CheckNewExchange(x *Exchange) error {
 	return checkNameArgument(alternateExchange, x.Arguments, exchangeNamed(x.VHost, x.Name))
 }
 
-// CheckExchangeDeletion refuses exchanges that cannot be deleted, whoever asks.
+// CheckExchangeDeletion rejects the deletion of the default exchange and of amq.* exchanges.
 func CheckExchangeDeletion(vhost, name string) error {
 	if err := checkNotDefault(name); err != nil {
 		return err
@@ -93,7 +92,7 @@ func CheckExchangeDeletion(vhost, name string) error {
 
 // addHidden makes the hidden queue of an exchange that keeps messages.
 func (t *Topology) addHidden(v *vhost, x *Exchange, group uint64, changes []Change) []Change {
-	x.DelayQueue, x.HistoryQueue = 0, 0 // whatever was asked for
+	x.DelayQueue, x.HistoryQueue = 0, 0 // ignore values from the command
 	if !x.KeepsMessages() {
 		return changes
 	}
@@ -109,12 +108,12 @@ func (t *Topology) addHidden(v *vhost, x *Exchange, group uint64, changes []Chan
 	return append(changes, Change{Kind: QueueAdded, VHost: x.VHost, Queue: q})
 }
 
-// hiddenQueue is the queue that x keeps messages in, nil for most.
+// hiddenQueue returns the hidden queue of x, or nil if it has none.
 func (t *Topology) hiddenQueue(x *Exchange) *Queue {
 	return t.byID[x.DelayQueue|x.HistoryQueue] // one of them is 0; no queue has that id
 }
 
-// CheckExchangeEquivalent compares an exchange with a declaration under its name.
+// CheckExchangeEquivalent compares an existing exchange with its redeclaration.
 func CheckExchangeEquivalent(old, declared *Exchange) error {
 	r := exchangeNamed(old.VHost, old.Name)
 	if old.Type != declared.Type {
@@ -173,8 +172,8 @@ func (t *Topology) removeExchange(v *vhost, x *Exchange, changes []Change) ([]st
 	return sources, changes
 }
 
-// autoDelete removes the auto-delete exchanges among names that lost their last
-// binding, which may take bindings, and so further such exchanges, with it.
+// autoDelete removes the named auto-delete exchanges that have lost their last binding. The removal cascades to their
+// source exchanges.
 func (t *Topology) autoDelete(v *vhost, names []string, changes []Change) []Change {
 	for len(names) > 0 {
 		x := v.exchanges[names[0]]
@@ -189,8 +188,8 @@ func (t *Topology) autoDelete(v *vhost, names []string, changes []Change) []Chan
 	return changes
 }
 
-// dropVolatile takes auto-delete exchanges along only if they are not durable either:
-// a restart is nothing that a client did.
+// dropVolatile does not cascade to durable auto-delete exchanges, because a restart, not a client, removed their
+// bindings.
 func (t *Topology) dropVolatile(c DropVolatile) (Result, error) {
 	var changes []Change
 	for _, name := range t.VHosts() {

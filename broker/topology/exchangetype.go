@@ -27,7 +27,7 @@ func ExchangeTypes() []string {
 	return []string{Direct, Fanout, Headers, Topic, ConsistentHash, Delayed, JMSTopic, LocalRandom, Deduplicating, ModulusHash, Random, RecentHistory}
 }
 
-// The arguments of exchanges that mean something.
+// Supported exchange arguments.
 const (
 	HashHeader      = "hash-header"
 	HashProperty    = "hash-property"
@@ -41,10 +41,10 @@ const (
 // HeadersMatch is the binding argument that says how a headers exchange compares.
 const HeadersMatch = "x-match"
 
-// KeepsMessages tells the types of exchange that have a hidden queue.
+// KeepsMessages reports whether the exchange's type has a hidden queue.
 func (x *Exchange) KeepsMessages() bool { return x.Type == Delayed || x.Type == RecentHistory }
 
-// RoutingType is the type by which x leads messages: that of x-delayed-message is an argument.
+// RoutingType returns the exchange type used for routing. For x-delayed-message, that is x-delayed-type.
 func (x *Exchange) RoutingType() string {
 	if x.Type != Delayed {
 		return x.Type
@@ -61,10 +61,10 @@ func (x *Exchange) HistoryLength() int64 {
 	return defaultHistory
 }
 
-// broker knows these words, as RabbitMQ does, and they are no types of exchanges (D2).
+// otherWords are names that RabbitMQ reports as an invalid, rather than unknown, exchange type (compatibility row D2).
 var otherWords = []string{"queue", "exchange", "binding", "policy", "operator_policy", "classic", "quorum", "stream"}
 
-// checkExchangeType refuses what is no type of exchanges.
+// checkExchangeType rejects unsupported exchange types.
 func checkExchangeType(name string) error {
 	switch {
 	case slices.Contains(ExchangeTypes(), name), name == FederationUpstream:
@@ -75,7 +75,7 @@ func checkExchangeType(name string) error {
 	return refuse(ErrPreconditionFailed, unknownExchange, name)
 }
 
-// checkExchangeArguments is what the type of an exchange asks of its arguments.
+// checkExchangeArguments validates the arguments that are specific to the exchange's type.
 func checkExchangeArguments(x *Exchange) error {
 	kind := x.Type
 	if kind == Delayed {
@@ -134,7 +134,7 @@ func checkHistoryArguments(args Arguments) error {
 	return refuse(ErrPreconditionFailed, "Invalid argument %s, 'x-recent-history-length' must be a positive integer", term(v))
 }
 
-// checkBinding is what the type of the source asks of a binding (F4).
+// checkBinding validates a binding for the type of its source exchange (compatibility row F4).
 func (v *vhost) checkBinding(x *Exchange, b *Binding) error {
 	if err := checkLength("routing key", b.RoutingKey); err != nil {
 		return err
@@ -210,7 +210,7 @@ func (b *Binding) Weight() int {
 	return n
 }
 
-// checkLocalBinding: only queues have a place. Warren's queues of every type have.
+// checkLocalBinding validates an x-local-random binding. The destination must be a queue, of any type.
 func (v *vhost) checkLocalBinding(b *Binding) error {
 	switch {
 	case b.RoutingKey != "":

@@ -5,16 +5,15 @@ import (
 	"slices"
 )
 
-// Limits bound what a whole cluster may have (K9); 0 is no limit. They are settings
-// of each node, as in RabbitMQ: a declaration is judged by those of the node that it
-// was made at, which travel with it, so that every replica judges alike.
+// Limits are cluster-wide limits (compatibility row K9); 0 means unlimited. As in RabbitMQ, they are configured per
+// node. A declaration carries the limit of the node that received it, so every replica reaches the same decision.
 type Limits struct {
 	VHosts    uint64 // vhost_max
 	Queues    uint64 // cluster_queue_limit
-	Exchanges uint64 // cluster_exchange_limit, with the predeclared ones of all vhosts
+	Exchanges uint64 // cluster_exchange_limit; includes the predeclared exchanges
 }
 
-// Attach gives a declaration the limit that it is judged by; other commands stay as they are.
+// Attach adds the applicable limit to a declaration. Other commands are returned unchanged.
 func (l Limits) Attach(c Command) Command {
 	switch c := c.(type) {
 	case DeclareVHost:
@@ -44,7 +43,7 @@ func (t *Topology) Usage() (used Limits) {
 	return used
 }
 
-// checkVHostLimit refuses one more vhost than the cluster may have.
+// checkVHostLimit returns an error if the cluster has reached its vhost limit.
 func (t *Topology) checkVHostLimit(c DeclareVHost) error {
 	if c.Max != 0 && uint64(len(t.vhosts)) >= c.Max {
 		return refuse(ErrPreconditionFailed, "cannot create vhost '%s': vhost limit of %d is reached", c.VHost.Name, c.Max)
@@ -52,8 +51,8 @@ func (t *Topology) checkVHostLimit(c DeclareVHost) error {
 	return nil
 }
 
-// checkExchangeLimit refuses one more exchange than the cluster may have. A new
-// vhost brings its predeclared ones whatever the limit is.
+// checkExchangeLimit returns an error if the cluster has reached its exchange limit. A new vhost gets its predeclared
+// exchanges regardless of the limit.
 func (t *Topology) checkExchangeLimit(c DeclareExchange) error {
 	if c.Max == 0 || t.Usage().Exchanges < c.Max {
 		return nil
@@ -62,7 +61,7 @@ func (t *Topology) checkExchangeLimit(c DeclareExchange) error {
 		exchangeNamed(c.Exchange.VHost, c.Exchange.Name), c.Max)
 }
 
-// checkQueueLimits refuses one more queue than the vhost or the cluster may have (E36).
+// checkQueueLimits returns an error if the vhost or the cluster has reached its queue limit (compatibility row E36).
 func (t *Topology) checkQueueLimits(v *vhost, c DeclareQueue) error {
 	return t.checkQueueCount(v, c.Queue.Name, c.Max, 0)
 }
@@ -91,7 +90,7 @@ func (t *Topology) checkQueueCount(v *vhost, name string, clusterMax uint64, del
 	return refuse(ErrPreconditionFailed, "cannot declare queue '%s': queue limit in cluster (%d) is reached", name, clusterMax)
 }
 
-// countedQueues are those that limits count.
+// countedQueues returns the number of queues that count toward limits.
 func (v *vhost) countedQueues() int { return len(v.queues) - v.replies }
 
 func (t *Topology) setVHostLimits(c SetVHostLimits) (Result, error) {

@@ -20,7 +20,7 @@ func (t *Topology) VHost(name string) *VHost {
 	return nil
 }
 
-// Limits are the limits of a vhost. They must not be changed.
+// Limits returns the limits of a vhost. The map must not be modified.
 func (t *Topology) Limits(vhost string) map[string]int64 {
 	if v := t.vhosts[vhost]; v != nil {
 		return v.limits
@@ -28,13 +28,13 @@ func (t *Topology) Limits(vhost string) map[string]int64 {
 	return nil
 }
 
-// Bound tells whether there is such a binding.
+// Bound reports whether the binding exists.
 func (t *Topology) Bound(b *Binding) bool {
 	v := t.vhosts[b.VHost]
 	return v != nil && v.from[b.Source][b.Identity()] != nil
 }
 
-// Serial is that of the exchange or binding that was made last.
+// Serial returns the serial of the most recently created exchange or binding.
 func (t *Topology) Serial() uint64 { return t.serial }
 
 // Exchange finds an exchange, nil when there is none.
@@ -45,7 +45,7 @@ func (t *Topology) Exchange(vhost, name string) *Exchange {
 	return nil
 }
 
-// Queue finds a queue that clients can name, nil when there is none.
+// Queue returns the named queue, or nil if it is missing or hidden.
 func (t *Topology) Queue(vhost, name string) *Queue {
 	if v := t.vhosts[vhost]; v != nil {
 		return v.queues[name]
@@ -53,29 +53,29 @@ func (t *Topology) Queue(vhost, name string) *Queue {
 	return nil
 }
 
-// QueueByID finds a queue by its number, nil when there is none.
+// QueueByID returns the queue with the given ID, or nil.
 func (t *Topology) QueueByID(id queue.ID) *Queue { return t.byID[id] }
 
-// QueuesAt lists the transient queues that live at a node, by id.
+// QueuesAt lists the transient queues on a node, sorted by ID.
 func (t *Topology) QueuesAt(home string) []*Queue { return t.homes.sorted(home) }
 
 // QueuesIn lists the replicated queues of a group, by id.
 func (t *Topology) QueuesIn(group uint64) []*Queue { return t.groups.sorted(groupKey(group)) }
 
-// CountIn is how many there are, without listing them.
+// CountIn returns the number of replicated queues in a group.
 func (t *Topology) CountIn(group uint64) int { return len(t.groups[groupKey(group)]) }
 
-// CountAt is how many transient queues live at a node.
+// CountAt returns the number of transient queues on a node.
 func (t *Topology) CountAt(home string) int { return len(t.homes[home]) }
 
-// QueueCount counts all queues, the hidden ones among them.
+// QueueCount returns the number of queues, including hidden ones.
 func (t *Topology) QueueCount() int { return len(t.byID) }
 
-// LastID is the highest number that a queue was given.
+// LastID returns the highest queue ID assigned so far.
 func (t *Topology) LastID() queue.ID { return t.lastID }
 
-// Revisions counts the commands that may have changed the arguments or the policies of queues that were
-// there. It is in no snapshot: counts compare only where they are of the same Topology.
+// Revisions counts the commands that may have changed the arguments or policies of existing queues. It is not stored in
+// snapshots, so only values from the same Topology are comparable.
 func (t *Topology) Revisions() uint64 { return t.revisions }
 
 // QueuesOf lists the exclusive queues of a connection, by id.
@@ -98,7 +98,7 @@ func (t *Topology) ExchangeCount(vhost string) int {
 	return 0
 }
 
-// Queues lists the queues of a vhost by name, but for the hidden ones.
+// Queues lists the queues of a vhost, sorted by name. Hidden queues are omitted.
 func (t *Topology) Queues(vhost string) []*Queue {
 	if v := t.vhosts[vhost]; v != nil {
 		return sortedQueues(v.queues)
@@ -110,8 +110,8 @@ func sortedQueues(queues map[string]*Queue) []*Queue {
 	return slices.SortedFunc(maps.Values(queues), func(a, b *Queue) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// Bindings lists the bindings of a vhost by source, then by destination and key. The
-// implicit ones to the default exchange are not among them.
+// Bindings lists the bindings of a vhost, sorted by source, destination and key. The implicit bindings of the default
+// exchange are omitted.
 func (t *Topology) Bindings(vhost string) []*Binding {
 	v := t.vhosts[vhost]
 	if v == nil {
@@ -124,7 +124,7 @@ func (t *Topology) Bindings(vhost string) []*Binding {
 	return all
 }
 
-// BindingsFrom lists the bindings that lead from an exchange.
+// BindingsFrom lists the bindings with the given source exchange.
 func (t *Topology) BindingsFrom(vhost, exchange string) []*Binding {
 	if v := t.vhosts[vhost]; v != nil {
 		return v.from[exchange].sorted()
@@ -142,7 +142,7 @@ func (t *Topology) EachBindingFrom(vhost, exchange string) iter.Seq[*Binding] {
 	return maps.Values(from)
 }
 
-// BindingsTo lists the bindings that lead to a queue or an exchange.
+// BindingsTo lists the bindings with the given destination.
 func (t *Topology) BindingsTo(vhost, destination string, exchange bool) []*Binding {
 	if v := t.vhosts[vhost]; v != nil {
 		return v.to[end{destination, exchange}].sorted()
@@ -158,8 +158,8 @@ func (bs bindings) sorted() []*Binding {
 	return list
 }
 
-// FindQueue is the lookup of every operation on a named queue, passive declares
-// included: 404 when it is missing, 405 when it is another connection's.
+// FindQueue looks up a queue for a client operation, including a passive declare. It fails with 404 if the queue is
+// missing, and with 405 if it is exclusive to another connection.
 func (t *Topology) FindQueue(vhost, name, connection string) (*Queue, error) {
 	q := t.Queue(vhost, name)
 	if q == nil {
@@ -171,8 +171,8 @@ func (t *Topology) FindQueue(vhost, name, connection string) (*Queue, error) {
 	return q, nil
 }
 
-// FindExchange is the lookup of a passive declare: 403 for the default exchange, 404
-// when it is missing. Between the two a client's rights are asked for.
+// FindExchange looks up an exchange for a passive declare. It fails with 403 for the default exchange, and with 404 if
+// the exchange is missing. A permission error ranks between these two.
 func (t *Topology) FindExchange(vhost, name string) (*Exchange, error) {
 	if err := checkNotDefault(name); err != nil {
 		return nil, err
@@ -184,7 +184,7 @@ func (t *Topology) FindExchange(vhost, name string) (*Exchange, error) {
 	return x, nil
 }
 
-// ExchangeNotFound is the answer to a publish to an exchange that is missing.
+// ExchangeNotFound returns the error for a publish to a missing exchange.
 func ExchangeNotFound(vhost, name string) error { return notFound(exchangeNamed(vhost, name)) }
 
 // CheckPublish refuses a client's publish to an internal exchange.
@@ -195,14 +195,12 @@ func CheckPublish(x *Exchange) error {
 	return nil
 }
 
-// The answers of queue.delete with if-unused and if-empty, which whoever has the counts decides.
-
-// QueueInUse refuses to delete a queue that has consumers.
+// QueueInUse returns the error for queue.delete with if-unused on a queue that has consumers.
 func QueueInUse(q *Queue) error {
 	return refuse(ErrPreconditionFailed, "%v in use", queueNamed(q.VHost, q.Name))
 }
 
-// QueueNotEmpty refuses to delete a queue that has messages.
+// QueueNotEmpty returns the error for queue.delete with if-empty on a queue that has messages.
 func QueueNotEmpty(q *Queue) error {
 	return refuse(ErrPreconditionFailed, "%v not empty", queueNamed(q.VHost, q.Name))
 }

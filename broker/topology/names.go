@@ -8,10 +8,10 @@ import (
 // maxName is the length of AMQP's short string.
 const maxName = 255
 
-// namePrefix is the argument that chooses the start of a server-given queue name. It is not kept.
+// namePrefix is the argument that sets the prefix of a server-generated queue name. It is not stored.
 const namePrefix = "x-name-prefix"
 
-// CleanName strips line ends from a name as clients sent it, as RabbitMQ does.
+// CleanName removes CR and LF from a client-supplied name, as RabbitMQ does.
 func CleanName(name string) string {
 	if !strings.ContainsAny(name, "\r\n") {
 		return name
@@ -19,8 +19,7 @@ func CleanName(name string) string {
 	return strings.NewReplacer("\r", "", "\n", "").Replace(name)
 }
 
-// ServerName makes the name of a queue that was declared without one from 16 random
-// bytes of the caller's.
+// ServerName generates the name of a server-named queue from 16 random bytes.
 func ServerName(random [16]byte, args Arguments) (string, error) {
 	prefix, _ := args[namePrefix].(string)
 	switch {
@@ -32,7 +31,7 @@ func ServerName(random [16]byte, args Arguments) (string, error) {
 	return CleanName(prefix) + "-" + base64.RawURLEncoding.EncodeToString(random[:]), nil
 }
 
-// checkName holds for names of clients at the creation of a thing.
+// checkName validates the client-supplied name of a new queue or exchange.
 func checkName(kind, name string) error {
 	if strings.HasPrefix(name, "amq.") {
 		return refuse(ErrAccessRefused, "%s name '%s' contains reserved prefix 'amq.*'", kind, name)
@@ -53,16 +52,16 @@ const ReplyTo = "amq.rabbitmq.reply-to"
 // LogExchange is where nodes publish their logs. Clients cannot declare it.
 const LogExchange = "amq.rabbitmq.log"
 
-// NewLogExchange is that of a virtual host.
+// NewLogExchange returns the definition of the log exchange in a virtual host.
 func NewLogExchange(vhost string) Exchange {
 	return Exchange{VHost: vhost, Name: LogExchange, Type: Topic, Durable: true, Internal: true}
 }
 
-// IsReplyQueue tells the names that direct reply-to gives, whose queues nobody binds
-// and no limit counts: RabbitMQ keeps them nowhere.
+// IsReplyQueue reports whether name belongs to a direct reply-to queue. These cannot be bound and do not count toward
+// limits, because they are not real queues in RabbitMQ.
 func IsReplyQueue(name string) bool { return strings.HasPrefix(name, ReplyTo+".") }
 
-// checkNotDefault refuses operations on the exchange that has no name.
+// checkNotDefault rejects operations on the default exchange.
 func checkNotDefault(exchange string) error {
 	if exchange == "" {
 		return refuse(ErrAccessRefused, "operation not permitted on the default exchange")

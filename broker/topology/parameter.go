@@ -6,13 +6,13 @@ import (
 	"slices"
 )
 
-// Parameter is a runtime parameter: JSON that clients, plugins and tools keep with the
-// definitions. They do not interpret its value. Shovels and federation upstreams also have a Link.
+// Parameter is a runtime parameter: a JSON value that clients, plugins and tools store with the definitions. Topology
+// does not interpret the value. Shovels and federation upstreams also have a Link.
 type Parameter struct {
-	VHost     string // "" for one of the whole cluster
-	Component string // likewise
+	VHost     string // "" for a global parameter
+	Component string // "" for a global parameter
 	Name      string
-	Value     any // as in a policy's definition
+	Value     any // has the same types as a policy definition
 }
 
 type parameterKey struct{ vhost, component, name string }
@@ -67,8 +67,8 @@ func sameJSON(a, b any) bool {
 	return string(v.buf) == string(w.buf)
 }
 
-// Parameters lists all parameters by vhost, component and name: those of the cluster
-// come first. Their values must not be changed.
+// Parameters lists all parameters, sorted by vhost, component and name, with global ones first. Their values must not
+// be modified.
 func (t *Topology) Parameters() []Parameter {
 	return slices.SortedFunc(maps.Values(t.parameters), func(a, b Parameter) int {
 		return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Component, b.Component), cmp.Compare(a.Name, b.Name))
@@ -81,7 +81,7 @@ func (t *Topology) Parameter(vhost, component, name string) (Parameter, bool) {
 	return p, ok
 }
 
-// ClusterName is what operators have named the cluster, or else what it is called by configuration.
+// ClusterName returns the cluster_name parameter, or configured if it is not set.
 func (t *Topology) ClusterName(configured string) string {
 	p, _ := t.Parameter("", "", "cluster_name")
 	if name, named := p.Value.(string); named {

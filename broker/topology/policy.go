@@ -10,14 +10,13 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// policies are the policies of a vhost and what is in force for its queues. The
-// package policy says what they mean.
+// policies holds the policies of a vhost and the effective ones for each queue. Package policy interprets them.
 type policies struct {
 	user, operator rules
 	effective      map[queue.ID]effectivePolicies // omits queues that no policy matches
 }
 
-// rules are the policies, or the operator policies.
+// rules holds either the policies or the operator policies of a vhost.
 type rules struct {
 	byName map[string]*policy.Policy
 	set    policy.Set
@@ -33,7 +32,7 @@ func (p *policies) rules(operator bool) *rules {
 	return &p.user
 }
 
-// add keeps a policy; it reports false if there is one of its name. rank must follow.
+// add stores a policy, or returns false if the name is taken. The caller must call rank afterward.
 func (p *policies) add(operator bool, one *policy.Policy) bool {
 	r := p.rules(operator)
 	if r.byName[one.Name] != nil {
@@ -46,7 +45,7 @@ func (p *policies) add(operator bool, one *policy.Policy) bool {
 	return true
 }
 
-// rank makes the policies ready to be matched.
+// rank compiles the policies for matching.
 func (p *policies) rank(level uint64) {
 	for _, r := range [...]*rules{&p.user, &p.operator} {
 		r.set = policy.NewSetAt(level, r.sorted())
@@ -61,7 +60,7 @@ func (r *rules) sorted() []*policy.Policy {
 	return list
 }
 
-// enter finds the policies of a queue.
+// enter computes and stores a queue's effective policies.
 func (p *policies) enter(q *Queue) {
 	f := effectivePolicies{p.user.set.Match(q.kind(), q.Name), p.operator.set.Match(q.kind(), q.Name)}
 	if f == (effectivePolicies{}) {
@@ -74,7 +73,7 @@ func (p *policies) enter(q *Queue) {
 	p.effective[q.ID] = f
 }
 
-// say tells whether any of the policies has a key.
+// say reports whether any policy defines key.
 func (p *policies) say(key string) bool {
 	for _, r := range [...]*rules{&p.user, &p.operator} {
 		for _, one := range r.byName {
@@ -92,7 +91,7 @@ func (p *policies) ofExchange(x *Exchange) (user, operator *policy.Policy) {
 	return p.user.set.Match(policy.Exchange, x.Name), p.operator.set.Match(policy.Exchange, x.Name)
 }
 
-// alternate is the alternate exchange that is in force for x.
+// alternate returns the effective alternate exchange of x.
 func (p *policies) alternate(x *Exchange) (string, bool) {
 	user, operator := p.ofExchange(x)
 	return policy.Alternate(x.Arguments, user, operator)
@@ -144,7 +143,7 @@ func (t *Topology) clearPolicy(c ClearPolicy) (Result, error) {
 	return Result{Changes: t.policiesChanged(v)}, nil
 }
 
-// policiesChanged finds what is in force now, and tells what differs from before.
+// policiesChanged recomputes the effective policies and returns the resulting changes.
 func (t *Topology) policiesChanged(v *vhost) []Change {
 	t.revisions++
 	changes := []Change{{Kind: PoliciesChanged, VHost: v.name}}
@@ -166,7 +165,7 @@ func (t *Topology) policiesChanged(v *vhost) []Change {
 		if name == x.alternate && ok == x.hasAlternate && deduplication == x.deduplication {
 			continue
 		}
-		now := *x // whoever has the old value keeps it as it was
+		now := *x // copy, because readers may still hold the old value
 		now.alternate, now.hasAlternate, now.deduplication = name, ok, deduplication
 		v.exchanges[x.Name] = &now
 		changes = append(changes, Change{Kind: ExchangeChanged, VHost: v.name, Exchange: &now})
@@ -174,8 +173,8 @@ func (t *Topology) policiesChanged(v *vhost) []Change {
 	return changes
 }
 
-// Settings is what is in force for a queue: its arguments, its policy and its
-// operator policy; for a hidden queue what its exchange asks for.
+// Settings returns a queue's effective settings, from its arguments, policy and operator policy. The settings of a
+// hidden queue come from its exchange.
 func (t *Topology) Settings(q *Queue) queue.Settings {
 	base := queue.Settings{VHost: q.VHost, Name: q.Name, Paused: q.Paused, Delays: q.Delays}
 	switch {
@@ -197,7 +196,7 @@ func (t *Topology) Settings(q *Queue) queue.Settings {
 	return s
 }
 
-// QueuePolicies are the policy and the operator policy that are in force for a queue, nil where there is none.
+// QueuePolicies returns a queue's effective policy and operator policy. Either may be nil.
 func (t *Topology) QueuePolicies(q *Queue) (user, operator *policy.Policy) {
 	if v := t.vhosts[q.VHost]; v != nil {
 		f := v.policies.effective[q.ID]
@@ -206,7 +205,7 @@ func (t *Topology) QueuePolicies(q *Queue) (user, operator *policy.Policy) {
 	return nil, nil
 }
 
-// GroupSizes are how many replicas the policies of their queues want of groups, for those of which they want any number.
+// GroupSizes returns the replica count that policies request for each group. Groups without a request are omitted.
 func (t *Topology) GroupSizes() map[uint64]int {
 	sizes := make(map[uint64]int)
 	for _, v := range t.vhosts {
@@ -223,7 +222,7 @@ func (t *Topology) GroupSizes() map[uint64]int {
 	return sizes
 }
 
-// ExchangePolicies are the policy and the operator policy that are in force for an exchange.
+// ExchangePolicies returns an exchange's effective policy and operator policy.
 func (t *Topology) ExchangePolicies(x *Exchange) (user, operator *policy.Policy) {
 	if v := t.vhosts[x.VHost]; v != nil {
 		return v.policies.ofExchange(x)

@@ -13,7 +13,7 @@ func setPolicy(name, pattern string, to policy.ApplyTo, definition map[string]an
 	return SetPolicy{VHost: "/", Policy: policy.Policy{Name: name, Pattern: pattern, ApplyTo: to, Definition: definition}}
 }
 
-// effects tells what changes of a policy were told of.
+// effects formats the changes that a policy command reported.
 func effects(changes []Change) (list []string) {
 	for _, c := range changes {
 		switch c.Kind {
@@ -162,8 +162,7 @@ func TestHiddenQueues(t *testing.T) {
 	}
 }
 
-// TestDefaultQueueTypeOfFlags is E15: the default type is for queues whose flags it
-// can have in RabbitMQ.
+// The default queue type applies only if RabbitMQ allows the queue's flags for that type (compatibility row E15).
 func TestDefaultQueueTypeOfFlags(t *testing.T) {
 	top := New()
 	if _, err := top.Apply(UpdateVHost{VHost{Name: "/", DefaultQueueType: "quorum"}}); err != nil {

@@ -14,7 +14,7 @@ import (
 
 var seed = flag.Uint64("seed", 1, "seed of the random commands")
 
-// randomArguments has fields of every type, few enough values that equal ones happen.
+// randomArguments returns fields of every type, drawn from so few values that duplicates occur.
 func randomArguments(r *rand.Rand, depth int) Arguments {
 	if r.IntN(3) > 0 {
 		return nil
@@ -58,7 +58,7 @@ func randomValue(r *rand.Rand, depth int) any {
 	}[n]()
 }
 
-// randomCommand works on a few names, so that commands meet each other's work.
+// randomCommand uses only a few names, so that commands interact.
 func randomCommand(r *rand.Rand) Command {
 	pick := func(names ...string) string { return names[r.IntN(len(names))] }
 	vhost := pick("/", "/", "/", "v")
@@ -289,7 +289,7 @@ func FuzzRestoreTopology(f *testing.F) {
 	})
 }
 
-// TestFormatsStayReadable keeps the bytes of version 1: a change here breaks upgrades.
+// Pins the encoding of version 1. Changing it breaks upgrades.
 func TestFormatsStayReadable(t *testing.T) {
 	c := Bind{Binding: Binding{VHost: "/", Source: "x", Destination: "q", RoutingKey: "k", Arguments: Arguments{
 		"a": int8(-1), "b": uint8(1), "c": int16(-1), "d": uint16(1), "e": int32(-1), "f": uint32(1), "g": int64(-1), "h": float32(1),

@@ -17,7 +17,7 @@ func (t *Topology) declareQueue(c DeclareQueue) (Result, error) {
 	if !q.Exclusive {
 		q.Owner = ""
 	}
-	q.Delays, q.Keeps = "", "" // these are made with their exchanges alone
+	q.Delays, q.Keeps = "", "" // only exchanges create hidden queues
 	q.Paused, q.sinceLevel3 = false, t.declarationLevel(c.Legacy) >= level.Third
 	t.Complete(&q)
 	if old := v.queues[q.Name]; old != nil {
@@ -39,16 +39,15 @@ func (t *Topology) declareQueue(c DeclareQueue) (Result, error) {
 	return Result{Queue: &q, Created: true, Changes: []Change{change}}, nil
 }
 
-// Complete gives a declaration the arguments that it leaves to the broker: the queue
-// type is the vhost's default, if that has one (E15). The prefix of a server-given
-// name is no argument of the queue.
+// Complete fills in the vhost's default queue type if the declaration has no type (compatibility row E15). It also
+// removes x-name-prefix, which is not stored.
 func (t *Topology) Complete(q *Queue) {
 	_, prefixed := q.Arguments[namePrefix]
 	kind, typed := q.Arguments[queueType]
-	none := typed && (kind == "" || kind == "undefined") // clients' words for no type
+	none := typed && (kind == "" || kind == "undefined") // clients send these to mean no type
 	if v := t.vhosts[q.VHost]; v != nil && (!typed || none) {
 		if kind = v.def.DefaultQueueType; (kind == quorum || kind == stream) && (!q.Durable || q.Exclusive || q.AutoDelete) {
-			kind = "" // as in RabbitMQ, where such queues cannot be of that type: classic
+			kind = "" // fall back to classic, as RabbitMQ does
 		}
 		typed, none = kind != "", none || kind != ""
 	}
@@ -65,7 +64,7 @@ func (t *Topology) Complete(q *Queue) {
 	q.Arguments = args
 }
 
-// checkNewQueue is what a queue must meet to be made.
+// checkNewQueue validates the declaration of a new queue.
 func checkNewQueue(q *Queue, serverNamed bool, at uint64) error {
 	check := checkName
 	if serverNamed {
@@ -77,7 +76,7 @@ func checkNewQueue(q *Queue, serverNamed bool, at uint64) error {
 	if q.Name == "" {
 		return refuse(ErrPreconditionFailed, "queue name cannot be empty")
 	}
-	if q.Exclusive && q.Owner == "" { // nobody's end would ever delete it
+	if q.Exclusive && q.Owner == "" { // without an owner it would never be deleted
 		return refuse(ErrPreconditionFailed, "exclusive %v has no owner", queueNamed(q.VHost, q.Name))
 	}
 	if serverNamed && q.Type() == stream {
@@ -86,8 +85,8 @@ func checkNewQueue(q *Queue, serverNamed bool, at uint64) error {
 	return cmp.Or(checkQueueArguments(q, at), checkGroupKey(q, at), checkDeduplication(q.Arguments, false, queueNamed(q.VHost, q.Name), at))
 }
 
-// CheckQueueEquivalent compares a queue with a declaration under its name; the
-// declared owner is the connection that declares an exclusive queue.
+// CheckQueueEquivalent compares an existing queue with its redeclaration. For an exclusive queue, declared.Owner is the
+// declaring connection.
 func CheckQueueEquivalent(old, declared *Queue) error {
 	return checkQueueEquivalent(old, declared, level.Known)
 }
@@ -116,8 +115,8 @@ func checkQueueEquivalent(old, declared *Queue, at uint64) error {
 	return cmp.Or(checkDeduplicationEquivalent(old, declared), checkGroupKeyEquivalent(old, declared))
 }
 
-// CheckRelaxed is CheckQueueEquivalent for clients that do not know that their classic queue has
-// become a quorum queue: of such a declaration only what both types have is compared, as by RabbitMQ.
+// CheckRelaxed is like CheckQueueEquivalent, but lets a client redeclare a quorum queue as classic. As in RabbitMQ, it
+// then compares only the properties that both types support.
 func CheckRelaxed(old, declared *Queue) error {
 	if old.Type() != quorum || declared.Type() != classic {
 		return CheckQueueEquivalent(old, declared)
@@ -183,7 +182,7 @@ func (t *Topology) dropTransient(c DropTransient) (Result, error) {
 	return Result{Changes: changes}, nil
 }
 
-// removeQueue removes q with its bindings and the auto-delete exchanges that lived by them.
+// removeQueue removes q, its bindings, and any auto-delete exchanges that are left without bindings.
 func (t *Topology) removeQueue(q *Queue, changes []Change) []Change {
 	v := t.vhosts[q.VHost]
 	sources, changes := v.removeBindings(v.to[end{q.Name, false}], changes)
@@ -192,7 +191,7 @@ func (t *Topology) removeQueue(q *Queue, changes []Change) []Change {
 	return t.autoDelete(v, sources, changes)
 }
 
-// keep files a queue under all its names.
+// keep adds a queue to all indexes.
 func (t *Topology) keep(v *vhost, q *Queue) {
 	if q.Hidden() {
 		v.hidden[q.Name] = q
@@ -212,7 +211,7 @@ func (t *Topology) keep(v *vhost, q *Queue) {
 	t.groups.add(groupKey(q.Group), q)
 }
 
-// forget undoes keep.
+// forget removes a queue from all indexes.
 func (t *Topology) forget(q *Queue) {
 	v := t.vhosts[q.VHost]
 	if q.Hidden() {

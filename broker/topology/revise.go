@@ -12,13 +12,13 @@ var fixedArguments = []string{
 	queueType, "x-max-priority", "x-single-active-consumer", "x-quorum-initial-group-size", "x-initial-cluster-size", "x-member-placement-tag", filterSize,
 }
 
-// Revise is what a queue becomes when a declaration may change it: old with the arguments that
-// the declaration has otherwise, without those that are void there, and with those that it does
-// not name. It is old itself where nothing differs. What cannot change is refused as by CheckQueueEquivalent.
+// Revise returns old with its arguments updated from a declaration. Declared values replace existing ones, void values
+// remove them, and other arguments are kept. It returns old itself if nothing changes. A change to an immutable
+// property fails as in CheckQueueEquivalent.
 func Revise(old, declared *Queue) (*Queue, error) { return revise(old, declared, level.Known) }
 
 func revise(old, declared *Queue, at uint64) (*Queue, error) {
-	now, same := *old, *declared // same is the declaration as far as nothing may change
+	now, same := *old, *declared // same is used to compare the immutable properties
 	now.Arguments, same.Arguments = make(Arguments), make(Arguments)
 	maps.Copy(now.Arguments, old.Arguments)
 	maps.Copy(same.Arguments, declared.Arguments)
@@ -68,7 +68,7 @@ func (t *Topology) reviseQueue(c ReviseQueue) (Result, error) {
 	if now == old {
 		return Result{Queue: old}, nil
 	}
-	t.forget(old) // whoever has the old value keeps it as it was
+	t.forget(old) // replace it, because readers may still hold the old value
 	t.keep(v, now)
 	t.revisions++
 	return Result{Queue: now, Changes: []Change{{Kind: QueueChanged, VHost: v.name, Queue: now}}}, nil

@@ -54,8 +54,7 @@ func (t *Topology) AppendSnapshot(dst []byte) []byte {
 	return w.buf
 }
 
-// RestoreTopology makes a state machine from a snapshot. It refuses what no state
-// machine could have written.
+// RestoreTopology builds a Topology from a snapshot. It rejects malformed or inconsistent snapshots.
 func RestoreTopology(snapshot []byte) (*Topology, error) {
 	r := &reader{buf: slices.Clone(snapshot)} // byte array arguments point into it
 	if v := r.byte(); r.err == nil && v != snapshotVersion {
@@ -133,7 +132,7 @@ func (t *Topology) restoreQueues(v *vhost, r *reader) {
 	}
 }
 
-// owns reports whether the exchange that a hidden queue names has it.
+// owns reports whether a hidden queue and its exchange refer to each other.
 func (v *vhost) owns(q *Queue) bool {
 	if q.Delays != "" {
 		x := v.exchanges[q.Delays]

@@ -15,7 +15,7 @@ import (
 
 var decimalType = reflect.TypeFor[Decimal]()
 
-// asDecimal takes Decimal and every struct of its shape: the wire's own type is unknown here.
+// asDecimal converts any struct with the fields of Decimal, because this package does not import the wire type.
 func asDecimal(v any) (Decimal, bool) {
 	if d, ok := v.(Decimal); ok {
 		return d, true
@@ -26,10 +26,10 @@ func asDecimal(v any) (Decimal, bool) {
 	return Decimal{}, false
 }
 
-// Integer takes the integers of every width.
+// Integer converts an integer of any width to int64.
 func Integer(v any) (int64, bool) { return policy.Integer(v) }
 
-// FieldType is RabbitMQ's word for the type of a value, "" when there is no such type.
+// FieldType returns RabbitMQ's name for the type of v, or "" if it is not an AMQP field type.
 func FieldType(v any) string {
 	switch v.(type) {
 	case bool:
@@ -121,7 +121,7 @@ func floatTerm(f float64) string {
 	return s
 }
 
-// plain writes a value as RabbitMQ's texts do where strings stand without Erlang's quotes.
+// plain formats a value for the RabbitMQ messages that show strings without Erlang's quoting.
 func plain(v any) string {
 	switch v := v.(type) {
 	case string:

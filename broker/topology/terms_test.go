@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// otherDecimal is a decimal of another package: the wire's.
+// otherDecimal stands in for the wire package's decimal type.
 type otherDecimal struct {
 	Scale uint8
 	Value int32
@@ -50,7 +50,7 @@ func TestTerms(t *testing.T) {
 
 func TestSameValue(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)
-	kinds := [][]any{ // values of one line are the same, of different lines are not
+	kinds := [][]any{ // values are equal if and only if they are in the same row
 		{nil},
 		{true},
 		{false},

@@ -24,13 +24,13 @@ import (
 // DefaultVHost exists from the start.
 const DefaultVHost = "/"
 
-// Topology is the state machine. It is not safe for concurrent use: its owner locks.
+// Topology is the state machine of the definitions. It is not safe for concurrent use.
 type Topology struct {
 	vhosts map[string]*vhost
 	byID   map[queue.ID]*Queue
 	paused map[queue.ID]*Queue
 	owned  index // exclusive queues by owning connection
-	homes  index // transient queues by the node they live at
+	homes  index // transient queues by home node
 	groups index // replicated queues by their group
 
 	parameters   map[parameterKey]Parameter
@@ -38,10 +38,10 @@ type Topology struct {
 	linkRevision uint64                // the last Link.Revision
 
 	lastID queue.ID
-	serial uint64 // of the last exchange or binding
+	serial uint64 // last serial given to an exchange or binding
 
 	level     uint64 // stored by the owner: see SetLevel
-	revisions uint64 // no part of the state: see Revisions
+	revisions uint64 // not replicated; see Revisions
 
 	appliedIndex uint64 // set by the owner: see SetAppliedIndex
 }
@@ -68,16 +68,16 @@ func empty() *Topology {
 	}
 }
 
-// Result is what a command that was carried out has to say.
+// Result is the result of a successful command.
 type Result struct {
 	Queue    *Queue    // DeclareQueue, ReviseQueue, PauseQueue: the queue as it is; DeleteQueue: the queue that went
-	Exchange *Exchange // DeclareExchange: the exchange as it is; DeleteExchange: the one that went
-	Created  bool      // a declare made something new
-	Changes  []Change  // what was added and removed, in order
+	Exchange *Exchange // the declared or deleted exchange
+	Created  bool      // the declaration created a new resource
+	Changes  []Change  // the resulting changes, in order
 }
 
-// Main is the change that was asked for, without what came along with it, as a queue takes
-// its bindings with it. Its Kind is 0 if nothing changed.
+// Main returns the change that the command requested, ignoring cascaded ones such as a deleted queue's bindings. Its
+// Kind is 0 if nothing changed.
 func (r *Result) Main() Change {
 	for _, c := range r.Changes {
 		if (r.Queue == nil && r.Exchange == nil) || (c.Binding == nil && c.Queue == r.Queue && c.Exchange == r.Exchange) {
@@ -87,11 +87,11 @@ func (r *Result) Main() Change {
 	return Change{}
 }
 
-// ChangeKind says what a Change is about.
+// ChangeKind is the type of a Change.
 type ChangeKind uint8
 
 const (
-	Reset ChangeKind = iota + 1 // everything known before is void: the whole state follows
+	Reset ChangeKind = iota + 1 // discard all earlier state; the complete state follows
 	VHostAdded
 	VHostRemoved
 	ExchangeAdded
@@ -100,25 +100,24 @@ const (
 	QueueRemoved
 	BindingAdded
 	BindingRemoved
-	VHostChanged    // what a vhost says of itself, or its limits
-	PoliciesChanged // of a vhost; what that changes for queues and exchanges follows
-	QueueChanged    // Settings, or its arguments, are others now
-	ExchangeChanged // Exchange is another value: its alternate exchange is another now
+	VHostChanged    // a vhost's metadata or limits changed
+	PoliciesChanged // followed by the resulting queue and exchange changes
+	QueueChanged    // the queue's settings or arguments changed
+	ExchangeChanged // the exchange's alternate exchange changed; Exchange is the new definition
 	ParametersChanged
 )
 
-// Change is one step of the definitions. A thing is added after everything it needs
-// and removed before it: a binding always comes between its two ends.
+// Change is one change to the definitions. A resource is added after its dependencies and removed before them, so both
+// ends of a binding always exist.
 type Change struct {
 	Kind     ChangeKind
 	VHost    string
 	Exchange *Exchange
-	Queue    *Queue // also of a binding that leads to a queue
+	Queue    *Queue // also set for a binding to a queue
 	Binding  *Binding
 }
 
-// Apply carries out one command, or refuses it with an *Error and changes nothing.
-// It takes over the command's arguments.
+// Apply executes one command, or returns an *Error and changes nothing. It takes ownership of the command's arguments.
 func (t *Topology) Apply(c Command) (Result, error) {
 	switch c := c.(type) {
 	case DeclareVHost:
@@ -170,8 +169,8 @@ func (t *Topology) Apply(c Command) (Result, error) {
 	}
 }
 
-// Contents is the whole state as changes, a Reset first: what a follower of the
-// changes needs to start, or to start again.
+// Contents returns the whole state as a list of changes, starting with Reset. It initializes or resynchronizes a
+// subscriber.
 func (t *Topology) Contents() []Change {
 	changes := []Change{{Kind: Reset}}
 	for _, name := range slices.Sorted(maps.Keys(t.vhosts)) {
@@ -190,7 +189,7 @@ func (t *Topology) Contents() []Change {
 	return changes
 }
 
-// index finds queues by a name that they carry.
+// index groups queues by a string key.
 type index map[string]map[queue.ID]*Queue
 
 func (i index) add(name string, q *Queue) {
@@ -217,7 +216,7 @@ func (i index) sorted(name string) []*Queue {
 	})
 }
 
-// groupKey names a group in an index; no group has no name.
+// groupKey returns the index key of a group, or "" for group 0.
 func groupKey(group uint64) string {
 	if group == 0 {
 		return ""

@@ -52,7 +52,7 @@ func bindExchange(source, destination string) Bind {
 	return Bind{Binding: Binding{VHost: "/", Source: source, Destination: destination, ToExchange: true}}
 }
 
-// world is a vhost with a little of everything.
+// world returns a topology with a variety of exchanges and queues.
 func world(t testing.TB) *Topology {
 	top := New()
 	must(t, top,
@@ -79,7 +79,7 @@ func flagged(c DeclareQueue, change func(*Queue)) DeclareQueue {
 	return c
 }
 
-// TestAStreamIsAStream is E15: it keeps its type and has the settings of one.
+// A stream keeps its type and gets stream settings (compatibility row E15).
 func TestAStreamIsAStream(t *testing.T) {
 	top := world(t)
 	r, err := top.Apply(ofStream(Arguments{"x-max-age": "7D", "x-max-length-bytes": int64(1000), "x-stream-max-segment-size-bytes": int64(100),
@@ -98,7 +98,8 @@ func TestAStreamIsAStream(t *testing.T) {
 	}
 }
 
-// E2: what RabbitMQ's type does not know is compared only where the queue has it.
+// An argument that the queue type lacks in RabbitMQ is compared only if the existing queue has it (compatibility row
+// E2).
 func TestArgumentsThatTheTypeDoesNotKnowMayComeLater(t *testing.T) {
 	top := world(t)
 	for _, c := range []struct {
@@ -342,7 +343,7 @@ func TestAcceptedAndUnchanged(t *testing.T) {
 	}
 }
 
-// As in RabbitMQ 4.3, which checks a policy's alone.
+// RabbitMQ 4.3 validates the retry settings only in policies.
 func TestRetriesAreNotChecked(t *testing.T) {
 	must(t, New(), durable("q", Arguments{"x-queue-type": "quorum", "x-delivery-limit": "many", "x-delayed-retry-type": "often", "x-delayed-retry-min": int32(-1), "x-delayed-retry-max": true}))
 }

@@ -7,20 +7,19 @@ import "github.com/warrenmq/warren/broker/queue"
 // nested tables, which are map[string]any.
 type Arguments = map[string]any
 
-// Decimal is AMQP's decimal: Value / 10^Scale. Another package's struct of the same
-// shape is taken for one, too.
+// Decimal is an AMQP decimal: Value / 10^Scale. Any struct with the same fields is accepted in its place.
 type Decimal struct {
 	Scale uint8
 	Value int32
 }
 
-// VHost is a namespace of exchanges, queues and bindings, and what it says of itself.
+// VHost holds the name and metadata of a virtual host.
 type VHost struct {
 	Name             string
 	Description      string
 	Tags             []string
-	DefaultQueueType string // of queues that are declared without x-queue-type; "" is classic
-	Protected        bool   // from deletion
+	DefaultQueueType string // for queues declared without x-queue-type; "" means classic
+	Protected        bool   // cannot be deleted
 }
 
 // The limits that a vhost can have.
@@ -37,21 +36,21 @@ type Exchange struct {
 	Internal          bool
 	Arguments         Arguments
 
-	// Serial is given at apply: it grows with every exchange and binding that is made.
+	// Serial is assigned by Apply. It increases with every new exchange and binding.
 	Serial uint64
-	// The hidden queue of an exchange that keeps messages is made at apply, too.
-	DelayQueue   queue.ID // x-delayed-message: the messages whose time has not come
+	// Apply also creates the hidden queue of an exchange that stores messages.
+	DelayQueue   queue.ID // x-delayed-message: messages that are not due yet
 	HistoryQueue queue.ID // x-recent-history: the last messages, for new bindings
 
-	alternate    string // the alternate exchange that its policy says
+	alternate    string // the alternate exchange set by policy
 	hasAlternate bool
 
 	deduplication queue.Deduplication // from its arguments and policies
 	sinceLevel3   bool                // it was declared at level 3 or later: see deduplication.go
 }
 
-// AlternateExchange is the name of the exchange that takes what x cannot route,
-// as its argument or, without one, its policy says.
+// AlternateExchange returns the exchange that receives the messages x cannot route. The argument takes precedence over
+// the policy.
 func (x *Exchange) AlternateExchange() (string, bool) {
 	if name, ok := x.Arguments[alternateExchange].(string); ok {
 		return name, true
@@ -59,19 +58,19 @@ func (x *Exchange) AlternateExchange() (string, bool) {
 	return x.alternate, x.hasAlternate
 }
 
-// Queue is a queue as declared, and where it lives.
+// Queue is a queue's declaration and placement.
 type Queue struct {
-	ID          queue.ID // given at apply
+	ID          queue.ID // assigned by Apply
 	VHost, Name string
 	Durable     bool
 	Exclusive   bool
 	AutoDelete  bool
 	Arguments   Arguments
 	Group       uint64 // replicated: its queue group
-	Home        string // transient: ServerID of the node it lives at, "" when replicated
+	Home        string // transient: ServerID of its node; "" if replicated
 	HomeEpoch   uint64 // transient: that node's epoch at the declaration
 	Owner       string // exclusive: unique id of the owning connection
-	User        string // who declared it; "": nobody whom the broker knows
+	User        string // the declaring user; "" if unknown
 	Paused      bool   // delivers nothing; only PauseQueue changes it
 
 	// A hidden queue belongs to an exchange: clients cannot name it, and Queues does not list it.
@@ -81,11 +80,10 @@ type Queue struct {
 	sinceLevel3 bool // it was declared at level 3 or later: see deduplication.go
 }
 
-// Hidden tells the queues that exchanges keep messages in.
+// Hidden reports whether q is the internal queue of an exchange.
 func (q *Queue) Hidden() bool { return q.Delays != "" || q.Keeps != "" }
 
-// Type is the queue type that the client asked for; Warren's replicated queue stands behind
-// classic and quorum alike.
+// Type returns the declared queue type. Classic and quorum queues share one implementation.
 func (q *Queue) Type() string {
 	if s, ok := q.Arguments[queueType].(string); ok {
 		return s
@@ -93,11 +91,11 @@ func (q *Queue) Type() string {
 	return classic
 }
 
-// Stream tells the queues whose messages are read and not taken.
+// Stream reports whether q is a stream.
 func (q *Queue) Stream() bool { return q.Type() == stream }
 
-// Binding leads messages from an exchange to a queue or to another exchange. What its
-// client said, arguments included, is its identity.
+// Binding routes messages from an exchange to a queue or another exchange. It is identified by all declared fields,
+// including the arguments.
 type Binding struct {
 	VHost       string
 	Source      string
@@ -105,5 +103,5 @@ type Binding struct {
 	ToExchange  bool // the destination is an exchange
 	RoutingKey  string
 	Arguments   Arguments
-	Serial      uint64 // given at apply, in the order of the bindings; no part of the identity
+	Serial      uint64 // assigned by Apply in creation order; not part of the identity
 }

@@ -6,16 +6,16 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// vhost holds what a vhost contains. Bindings are found from both ends: by their
-// source for listing and if-unused, by their destination when that goes.
+// vhost holds the contents of a virtual host. Bindings are indexed by source, for listing and if-unused, and by
+// destination, for cascading deletes.
 type vhost struct {
 	name      string
 	def       *VHost // replaced, never changed
 	limits    map[string]int64
 	exchanges map[string]*Exchange
-	queues    map[string]*Queue // those that clients can name
-	replies   int               // of queues: those of direct reply-to, which no limit counts
-	hidden    map[string]*Queue // those that belong to exchanges
+	queues    map[string]*Queue // queues visible to clients
+	replies   int               // number of direct reply-to queues, which limits ignore
+	hidden    map[string]*Queue // internal queues of exchanges
 	from      map[string]bindings
 	to        map[end]bindings
 	policies  policies
@@ -27,7 +27,7 @@ type end struct {
 	exchange bool
 }
 
-// bindings are kept by identity.
+// bindings is a set of bindings, keyed by identity.
 type bindings map[string]*Binding
 
 // predeclared are the exchanges that every vhost has, in the order of their names.
@@ -41,7 +41,7 @@ var predeclared = [...]Exchange{
 	{Name: "amq.topic", Type: Topic},
 }
 
-// vhost finds the vhost that a client works in.
+// vhost returns the named vhost, or ErrNotAllowed if it does not exist.
 func (t *Topology) vhost(name string) (*vhost, error) {
 	if v := t.vhosts[name]; v != nil {
 		return v, nil

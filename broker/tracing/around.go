@@ -24,7 +24,7 @@ func begin(p parent, name string, kind trace.Span_SpanKind, attributes ...*commo
 	}
 }
 
-// end finishes a span and hands it on.
+// end finishes a span and queues it for export.
 func (t *Tracer) end(s *trace.Span, err error) {
 	s.EndTimeUnixNano = uint64(time.Now().UnixNano())
 	if err != nil {
@@ -33,8 +33,7 @@ func (t *Tracer) end(s *trace.Span, err error) {
 	t.add(s)
 }
 
-// Publisher traces what goes through next: a span lasts from routing a message until a majority
-// of the replicas of all its queues has it.
+// Publisher wraps next with tracing. A span lasts from routing until all of the message's queues have committed it.
 func (t *Tracer) Publisher(next core.Publisher) core.Publisher { return publisher{t, next} }
 
 type publisher struct {
@@ -50,7 +49,7 @@ func (p publisher) Publish(ctx context.Context, to []queue.ID, m *queue.Message,
 	w := &waiting{t: p.t, next: r.Confirms, span: beginPublish(from, to, m)}
 	r.Confirms = w
 	err := p.next.Publish(ctx, to, m, r)
-	if err != nil { // w hears nothing
+	if err != nil { // w will not be called
 		p.t.end(w.span, err)
 	}
 	return err
@@ -81,7 +80,7 @@ func (w *waiting) Confirmed(tags []uint64, err error) {
 	}
 }
 
-// Queues traces what next hands out.
+// Queues wraps next to trace its deliveries.
 func (t *Tracer) Queues(next core.Queues) core.Queues { return queues{next, t} }
 
 type queues struct {

@@ -9,16 +9,16 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// header is where W3C's trace context is in a message.
+// header is the message header that carries the W3C trace context.
 const header = "traceparent"
 
 // parent is the span that a message belongs to.
 type parent struct{ trace, span []byte }
 
-// parentOf reads a message's properties; false when it has no trace or is not sampled.
+// parentOf returns a message's trace context, or false if it has none or is not sampled.
 func parentOf(m *queue.Message) (parent, bool) {
 	value, ok := format10.Lookup(m.Extensions, header)
-	if !ok && bytes.Contains(m.Properties, []byte(header)) { // most have none, and need not be decoded
+	if !ok && bytes.Contains(m.Properties, []byte(header)) { // avoid decoding the many messages without the header
 		value, _ = message.Stored(m.Properties).Header(header)
 	}
 	switch v := value.(type) {

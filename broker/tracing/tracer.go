@@ -30,27 +30,27 @@ import (
 )
 
 const (
-	// spansMax bounds the spans that wait; beyond it they are dropped.
+	// spansMax limits the spans queued for export. Further spans are dropped.
 	spansMax = 8192
-	// batchMax is how many go to the collector at once.
+	// batchMax is the maximum number of spans per export.
 	batchMax = 512
-	// every is how long a span waits for others at most.
+	// every is the longest time that a span waits for its batch to fill.
 	every = time.Second
-	// exportTime bounds one call.
+	// exportTime is the timeout for one export.
 	exportTime = 5 * time.Second
 	// export is the method of OTLP's trace service.
 	export = "/opentelemetry.proto.collector.trace.v1.TraceService/Export"
 )
 
-// Config is what a Tracer needs.
+// Config configures a Tracer.
 type Config struct {
-	// Endpoint is that of an OTLP collector over gRPC: http://host:4317, or https: with TLS.
+	// Endpoint is the URL of an OTLP gRPC collector: http://host:4317, or https://host:4317 for TLS.
 	Endpoint string
 	Node     string
 	Version  string
 	// QueueName finds a queue's name; false when there is no such queue any more.
 	QueueName func(queue.ID) (string, bool)
-	Logger    *slog.Logger // slog.Default()
+	Logger    *slog.Logger // default slog.Default()
 }
 
 // Tracer gathers spans and exports them.
@@ -61,7 +61,7 @@ type Tracer struct {
 	dropped atomic.Uint64
 }
 
-// ParseEndpoint tells the address of an endpoint, and whether it speaks TLS.
+// ParseEndpoint returns an endpoint's address and whether it uses TLS.
 func ParseEndpoint(endpoint string) (address string, secure bool, err error) {
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") || (u.Path != "" && u.Path != "/") {
@@ -94,7 +94,7 @@ func New(cfg Config) (*Tracer, error) {
 	return &Tracer{cfg: cfg, conn: conn, spans: make(chan *trace.Span, spansMax)}, nil
 }
 
-// add takes a finished span. It never blocks a message.
+// add queues a finished span. It drops the span instead of blocking.
 func (t *Tracer) add(s *trace.Span) {
 	select {
 	case t.spans <- s:
@@ -103,7 +103,7 @@ func (t *Tracer) add(s *trace.Span) {
 	}
 }
 
-// Run exports until ctx ends, and then what is left.
+// Run exports spans until ctx ends, then flushes the rest.
 func (t *Tracer) Run(ctx context.Context) error {
 	defer t.conn.Close()
 	tick := time.NewTicker(every)
@@ -129,7 +129,7 @@ func (t *Tracer) Run(ctx context.Context) error {
 	}
 }
 
-// send exports a batch. One that the collector does not take is lost: spans are no messages.
+// send exports a batch. Tracing is best effort, so a failed export is not retried.
 func (t *Tracer) send(ctx context.Context, batch []*trace.Span) {
 	if dropped := t.dropped.Swap(0); dropped > 0 {
 		t.cfg.Logger.Warn("trace spans dropped: the collector cannot keep up", "count", dropped)

@@ -18,7 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// broker takes publishes, which are answered when the test says so, and delivers them.
+// broker is a fake that delivers publishes and lets the test confirm them.
 type broker struct {
 	core.Queues
 	receipts []confirm.Receipt
@@ -40,7 +40,7 @@ func (b *broker) Get(context.Context, queue.ID, bool) (leader.Delivery, uint64, 
 	return leader.Delivery{Message: testMessage(sampled)}, 0, nil, true, nil
 }
 
-// client hears confirms and takes deliveries.
+// client counts confirms and deliveries.
 type client struct{ confirmed, delivered int }
 
 func (c *client) Confirmed(tags []uint64, _ error) { c.confirmed += len(tags) }
@@ -85,8 +85,8 @@ func TestSpansJoinTheTraceOfTheirMessage(t *testing.T) {
 			t.Errorf("Publish: %v, want %v", err, want)
 		}
 	}
-	publish("", nil)                // in no trace
-	publish(sampled[:53]+"00", nil) // in one that is not sampled
+	publish("", nil)                // no trace context
+	publish(sampled[:53]+"00", nil) // not sampled
 	publish(sampled, nil)           // confirmed below
 	b.refuse = errors.New("too late")
 	publish(sampled, b.refuse)
@@ -104,7 +104,7 @@ func TestSpansJoinTheTraceOfTheirMessage(t *testing.T) {
 	if c.confirmed != 3 || c.delivered != 2 {
 		t.Errorf("the client heard %d confirms and got %d messages", c.confirmed, c.delivered)
 	}
-	stop() // what is left is sent
+	stop() // flushes the remaining spans
 	if err := <-ended; err != nil {
 		t.Fatal(err)
 	}
@@ -127,7 +127,7 @@ func TestSpansJoinTheTraceOfTheirMessage(t *testing.T) {
 	}
 }
 
-// A collector that does not answer costs spans, not messages.
+// If the collector is unreachable, spans are dropped and publishing continues.
 func TestSpansThatNobodyTakesAreDropped(t *testing.T) {
 	tracer := newTracer(t, "http://127.0.0.1:1")
 	var b broker
@@ -149,7 +149,7 @@ func TestParents(t *testing.T) {
 	for s, want := range map[string]bool{
 		sampled:                       true,
 		"01" + sampled[2:] + "-later": true,
-		sampled + "-more":             false, // version 00 ends there
+		sampled + "-more":             false, // version 00 allows no further fields
 		"ff" + sampled[2:]:            false,
 		sampled[:53] + "00":           false,
 		sampled[:53] + "zz":           false,
@@ -182,8 +182,7 @@ func TestEndpoints(t *testing.T) {
 	}
 }
 
-// BenchmarkPublish is what tracing costs a message that is in no trace, while it is on. While it is
-// off there is nothing of it.
+// BenchmarkPublish measures the overhead of tracing for a message without a trace context.
 func BenchmarkPublish(b *testing.B) {
 	tracer := newTracer(b, "http://127.0.0.1:1")
 	m := testMessage("")

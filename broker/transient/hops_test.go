@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// nodes are logs in several nodes' memory, and the ways of dead letters between them.
+// nodes simulates the in-memory logs of several nodes and the dead-letter routes between their queues.
 type nodes struct {
 	t     *testing.T
 	logs  []*Log
@@ -19,7 +19,7 @@ type nodes struct {
 
 const nodeBytes, letterBytes = 1 << 20, 16 << 10
 
-// newNodes makes a queue for each way and puts it on the node that homes says.
+// newNodes creates queue i+1 on node homes[i]. ways maps each queue to its dead-letter target.
 func newNodes(t *testing.T, homes []int, ways map[queue.ID]queue.ID) *nodes {
 	n := &nodes{t: t, homes: make(map[queue.ID]int), ways: ways, seqs: make(map[queue.Session]uint64)}
 	for i, home := range homes {
@@ -33,7 +33,7 @@ func newNodes(t *testing.T, homes []int, ways map[queue.ID]queue.ID) *nodes {
 	return n
 }
 
-// propose returns no answers when the batch waits for room.
+// propose applies a batch. It returns nil if the batch has to wait for memory.
 func (n *nodes) propose(node int, batch []byte) (answers []queue.Answer) {
 	n.logs[node].Propose(batch, func(list []queue.Answer, err error) {
 		if err != nil {
@@ -58,19 +58,19 @@ func (n *nodes) put(to queue.ID, m queue.Message) bool {
 	return answers != nil && len(answers[0].Refused) == 0
 }
 
-// flood publishes to a queue until its node takes no more.
+// flood publishes to a queue until its node is full.
 func (n *nodes) flood(to queue.ID) {
 	for n.put(to, queue.Message{Body: make([]byte, letterBytes), TTL: queue.NoTTL}) {
 	}
 }
 
-// die lets all messages of a queue expire.
+// die expires all messages in a queue.
 func (n *nodes) die(id queue.ID) {
 	n.propose(n.homes[id], queue.EncodeCommands(queue.Settle{Queue: id, Kind: queue.Expire, Ranges: []queue.Range{{First: 1, Last: 1 << 40}}, Bytes: queue.UnknownBytes}))
 }
 
-// pass takes the dead letters of a queue to where they belong, as far as there is room, and
-// counts those that arrived. One that is refused holds up those that came as often.
+// pass moves a queue's dead letters to its target and returns how many were accepted. A rejected one blocks later ones
+// with the same hop count.
 func (n *nodes) pass(id queue.ID) (arrived int) {
 	from, to := n.homes[id], n.ways[id]
 	var letters []queue.DeadLetter
@@ -109,8 +109,7 @@ func (n *nodes) check() {
 	}
 }
 
-// What dies in one node's memory and goes to another's, where nobody takes it, stays
-// where it is once that is full, and so its publishers wait.
+// When the target node's memory is full, dead letters stay on their source node, which then blocks its publishers.
 func TestLettersOutOfAnothersMemoryAreBounded(t *testing.T) {
 	n := newNodes(t, []int{0, 1}, map[queue.ID]queue.ID{1: 2})
 	total := 0
@@ -128,8 +127,7 @@ func TestLettersOutOfAnothersMemoryAreBounded(t *testing.T) {
 	}
 }
 
-// Wherever queues dead-letter into each other over full nodes, letters go on: to where they
-// are consumed, or round for ever.
+// Full nodes whose queues dead-letter into each other do not deadlock, whether the route is a chain or a cycle.
 func TestFullNodesThatDeadLetterIntoEachOtherGoOn(t *testing.T) {
 	for name, c := range map[string]struct {
 		homes []int
@@ -144,10 +142,10 @@ func TestFullNodesThatDeadLetterIntoEachOtherGoOn(t *testing.T) {
 		"two rounds through one node": {[]int{0, 1, 0, 2}, map[queue.ID]queue.ID{1: 2, 2: 1, 3: 4, 4: 3}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { // where a sweep takes no time, and is always worth while
+			synctest.Test(t, func(t *testing.T) { // sweeps take no virtual time, so they are never throttled
 				n := newNodes(t, c.homes, c.ways)
 				for round := range 60 {
-					for id := range c.ways { // whoever finds room pushes in
+					for id := range c.ways { // publishers fill any free space
 						n.flood(id)
 					}
 					moved := 0

@@ -30,19 +30,17 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// sweepBytes is how much must have been appended or settled since the last
-// sweep before the next is worth while.
+// sweepBytes is the number of bytes that must be appended or settled to justify another sweep.
 const sweepBytes = 4 << 20
 
-// sweepRest is how many times as long as a sweep took the log rests before it sweeps for
-// the sake of little, where room is short.
+// sweepRest throttles low-yield sweeps under memory pressure: the log waits this many times the duration of the last
+// sweep.
 const sweepRest = 8
 
-// stepParts is by which part of the limit letters out of memory may exceed it for each time
-// that they were passed on.
+// stepParts sets the headroom for dead letters from in-memory queues: each hop may exceed the limit by limit/stepParts.
 const stepParts = 16
 
-// entryBytes is about what an entry takes beside its batch.
+// entryBytes is the approximate memory overhead per entry.
 const entryBytes = 128
 
 // Log is a group's log in memory. It implements leader.Log.
@@ -50,7 +48,7 @@ type Log struct {
 	Clock leader.TimeSource // for entry times; set it before the first proposal
 
 	onApply func(touched []queue.ID)
-	limit   uint64 // bytes kept, beyond which publishes wait
+	limit   uint64 // memory limit in bytes, above which publishes wait
 	reader  queue.MessageReader
 
 	spiller *Spiller      // nil: all messages stay in memory
@@ -60,26 +58,25 @@ type Log struct {
 	state   *queue.State
 	batches map[uint64][]byte // by entry index
 	index   uint64
-	kept    uint64    // bytes of batches, with what surrounds them
+	kept    uint64    // bytes in batches, including entryBytes for each
 	moved   uint64    // bytes appended and bytes settled since the last sweep, as far as known
 	live    uint64    // messages in queues at the last sweep, and appended since
-	settled uint64    // messages since the last sweep
-	rested  time.Time // when the next sweep is worth while however little was settled
+	settled uint64    // messages settled since the last sweep
+	rested  time.Time // earliest time for a low-yield sweep
 
-	proposing        sync.Mutex // keeps answers in the order of the proposals; guards what is below
-	waiting          []proposal // publishes that find no room, in order: each edge has few under way
+	proposing        sync.Mutex // keeps responses in proposal order; guards the fields below
+	waiting          []proposal // publishes waiting for memory, in order; each edge has only a few in flight
 	recheckScheduled bool       // a timer will check again whether they fit
 }
 
-// proposal is a batch that waits for room.
+// proposal is a decoded batch and its completion callback.
 type proposal struct {
 	batch    []byte
 	commands []queue.Command
 	done     func([]queue.Answer, error)
 }
 
-// NewLog makes an empty log that keeps about limit bytes. onApply hears which
-// queues an entry touched.
+// NewLog returns an empty log that holds about limit bytes. onApply is called with the queues that each entry touched.
 func NewLog(limit uint64, onApply func(touched []queue.ID)) *Log {
 	return &Log{
 		onApply: onApply,
@@ -89,9 +86,8 @@ func NewLog(limit uint64, onApply func(touched []queue.ID)) *Log {
 	}
 }
 
-// Propose applies batch at once, and calls done before it returns. A publish
-// that finds no room waits; what it waits for are settlements. Dead letters out of
-// memory are refused instead.
+// Propose normally applies batch and calls done before it returns. If the log is full, a publish waits until
+// settlements free memory, but dead letters from in-memory queues are rejected instead.
 func (l *Log) Propose(batch []byte, done func([]queue.Answer, error)) {
 	commands, err := queue.Decode(batch)
 	if err != nil {
@@ -122,7 +118,7 @@ func (l *Log) Propose(batch []byte, done func([]queue.Answer, error)) {
 	l.admit()
 }
 
-// admit applies what waits, as far as there is room. The caller holds proposing.
+// admit applies waiting proposals while they fit. The caller holds proposing.
 func (l *Log) admit() {
 	for len(l.waiting) > 0 && l.fits(0, len(l.waiting[0].batch)) {
 		next := l.waiting[0]
@@ -157,8 +153,8 @@ func (l *Log) run(p proposal) {
 	p.done(answers, nil)
 }
 
-// fits says whether there is room for a batch that may go so many steps beyond the limit. One
-// that is larger than what others leave must find it too, some time: half of all is enough.
+// fits reports whether a batch fits within the limit plus the given steps of headroom. A batch of any size fits in a
+// half-empty log, so that large batches do not starve.
 func (l *Log) fits(steps uint8, size int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -177,14 +173,14 @@ func (p *proposal) publishes() bool {
 	return ok
 }
 
-// moves tells whether all that is published are dead letters that stay in this memory.
+// moves reports whether the proposal publishes only dead letters that come from this same log.
 func (p *proposal) moves() bool {
 	c, ok := p.commands[0].(queue.Publish)
 	return ok && !slices.ContainsFunc(c.Sections, func(s queue.Section) bool { return !s.Moves })
 }
 
-// hops is how often what comes out of memory was passed on, 0 for all else:
-// what an edge puts into one batch was so equally often.
+// hops returns the hop count of a batch of dead letters from in-memory queues, and 0 for other batches. An edge gives
+// all messages in a batch the same count.
 func (p *proposal) hops() uint8 {
 	m, err := queue.ReadMessage(p.batch, 0)
 	if err != nil {
@@ -193,7 +189,7 @@ func (p *proposal) hops() uint8 {
 	return m.Hops
 }
 
-// refuse lets a publish count as one of its session, and take no room.
+// refuse makes the publish advance its session without storing any message.
 func (p *proposal) refuse() {
 	c := p.commands[0].(queue.Publish)
 	c.Refuse = true
@@ -217,7 +213,7 @@ func (l *Log) apply(batch []byte, commands []queue.Command) ([]queue.Answer, []q
 	for i, c := range commands {
 		l.count(c, answers[i])
 	}
-	l.settled += returned - min(l.returned(commands), returned) // no answer tells what died of its returns
+	l.settled += returned - min(l.returned(commands), returned) // responses do not count messages removed by the delivery limit
 	l.tidy(0)
 	if l.spiller != nil && l.filling() {
 		l.spiller.signal()
@@ -225,7 +221,7 @@ func (l *Log) apply(batch []byte, commands []queue.Command) ([]queue.Answer, []q
 	return append([]queue.Answer(nil), answers...), append([]queue.ID(nil), touched...)
 }
 
-// returned is how many messages there are in the queues that commands return messages to.
+// returned counts the messages in the queues that the Requeue commands target.
 func (l *Log) returned(commands []queue.Command) (n uint64) {
 	for _, c := range commands {
 		if c, ok := c.(queue.Requeue); ok {
@@ -237,7 +233,7 @@ func (l *Log) returned(commands []queue.Command) (n uint64) {
 	return n
 }
 
-// count notes how much of what is kept a command may have left to be swept.
+// count updates the estimate of reclaimable data after a command.
 func (l *Log) count(c queue.Command, a queue.Answer) {
 	switch c := c.(type) {
 	case queue.Publish:
@@ -263,7 +259,7 @@ func (l *Log) count(c queue.Command, a queue.Answer) {
 	case queue.Purge, queue.DeadLettered, queue.CancelScheduled, queue.DropDeadLetters, queue.DropScheduled:
 		l.settled += a.Count
 	case queue.Forget:
-		l.settled += a.Count + 1 // its pending dead letters go as well, which no answer counts
+		l.settled += a.Count + 1 // +1 for its pending dead letters, which Count omits
 	}
 }
 
@@ -317,14 +313,14 @@ func (l *Log) Locked(f func(*queue.State)) {
 	f(l.state)
 }
 
-// Leased is true: nobody else can have these queues.
+// Leased always returns true, because no other node can lead these queues.
 func (l *Log) Leased() bool { return true }
 
 // Latency is 0: a batch is applied at once.
 func (l *Log) Latency() time.Duration { return 0 }
 
-// tidy sweeps when that is worth while: for less where so much more finds no room. The
-// caller holds mu.
+// tidy sweeps if enough memory can be reclaimed. The threshold is lower if the additional bytes would exceed the limit.
+// The caller holds mu.
 func (l *Log) tidy(more uint64) {
 	much := l.kept >= sweepBytes && ((l.moved >= sweepBytes && l.moved >= l.kept/2) || l.settled > l.live/2)
 	if much || (l.kept+more > l.limit && l.settled > 0 && (l.settled > l.live/8 || !time.Now().Before(l.rested))) {
@@ -332,8 +328,7 @@ func (l *Log) tidy(more uint64) {
 	}
 }
 
-// sweep keeps of each batch what is unsettled or a dead letter, under the same address.
-// The caller holds mu.
+// sweep compacts each batch to its unsettled messages and dead letters, keeping their Refs valid. The caller holds mu.
 func (l *Log) sweep() {
 	begin := time.Now()
 	l.live, l.settled, l.moved, l.kept = 0, 0, 0, 0

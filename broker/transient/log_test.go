@@ -82,8 +82,7 @@ func (w *writer) kept() (bytes uint64, batches int) {
 	return bytes, len(w.log.batches)
 }
 
-// One message that nobody acknowledges must not keep what was published
-// around it and after it.
+// One unacknowledged message must not keep the rest of its batch, or later batches, in memory.
 func TestAStuckMessageKeepsNothingElse(t *testing.T) {
 	w := newWriter(t)
 	body := bytes.Repeat([]byte("x"), 8<<10)
@@ -103,8 +102,7 @@ func TestAStuckMessageKeepsNothingElse(t *testing.T) {
 	}
 }
 
-// A backlog that was consumed, has expired, or was purged or deleted gives its memory back though
-// nothing more is published.
+// A consumed, expired, purged or deleted backlog frees its memory without further publishes.
 func TestABacklogThatIsGoneKeepsNothing(t *testing.T) {
 	body := bytes.Repeat([]byte("x"), 8<<10)
 	const n = 4_000 // 32 MiB
@@ -137,7 +135,7 @@ func TestABacklogThatIsGoneKeepsNothing(t *testing.T) {
 	}
 }
 
-// What is swept is what is settled, in every queue that a message went to.
+// A message is swept only when it is settled in all of its queues.
 func TestSweepKeepsEveryLiveMessage(t *testing.T) {
 	w := newWriter(t)
 	for i := range 3_000 {
@@ -163,8 +161,8 @@ func TestSweepKeepsEveryLiveMessage(t *testing.T) {
 	}
 }
 
-// What no settlement told of makes room too: messages that were refused, and
-// those that died of their returns.
+// Memory is also reclaimed from messages removed without a settlement: rejected publishes and those over the delivery
+// limit.
 func TestWhatDiedUnsettledMakesRoom(t *testing.T) {
 	for name, c := range map[string]struct {
 		settings queue.Settings
@@ -186,8 +184,7 @@ func TestWhatDiedUnsettledMakesRoom(t *testing.T) {
 	}
 }
 
-// Dead letters keep their messages, and with them their room, until they are safe
-// elsewhere. Their own publishes do not wait for that.
+// Dead letters hold their memory until their targets store them. Publishing them must not wait for that memory.
 func TestDeadLettersKeepTheirRoomAndFindSome(t *testing.T) {
 	log := NewLog(1<<20, func([]queue.ID) {})
 	w := &writer{t: t, log: log}
@@ -244,7 +241,7 @@ func TestDeadLettersKeepTheirRoomAndFindSome(t *testing.T) {
 	}
 }
 
-// A live message among dead letters keeps what it needs, and they what they need.
+// A sweep keeps both the live messages and the dead letters of a batch.
 func TestSweepKeepsDeadLettersAmongTheLiving(t *testing.T) {
 	w := newWriter(t)
 	w.control(queue.Configure{Queue: q1, Settings: queue.Settings{Name: "q", DeadLetters: true}})
@@ -299,8 +296,8 @@ func TestAMalformedBatchIsRefused(t *testing.T) {
 	}
 }
 
-// At the limit publishes wait, in order, until settlements have made room;
-// nothing is lost and nothing else waits.
+// At the memory limit, publishes wait in order until settlements free space. Nothing is lost, and other commands do not
+// wait.
 func TestPublishesWaitForRoom(t *testing.T) {
 	log := NewLog(1<<20, func([]queue.ID) {})
 	w := &writer{t: t, log: log}
@@ -329,7 +326,7 @@ func TestPublishesWaitForRoom(t *testing.T) {
 	}
 }
 
-// A dead letter's body is there until it is safe where it belongs.
+// A dead letter's body stays readable until its targets have stored it.
 func TestDeadLettersAreKept(t *testing.T) {
 	w := newWriter(t)
 	w.control(queue.Configure{Queue: q1, Settings: queue.Settings{DeadLetters: true}})

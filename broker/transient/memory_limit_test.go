@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Pending dead letters fill the memory; when their queue is deleted, that is room for who waits.
+// Deleting a queue frees the memory of its pending dead letters for waiting publishers.
 func TestForgottenLettersMakeRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := NewLog(1<<20, func([]queue.ID) {})
@@ -41,7 +41,8 @@ func TestForgottenLettersMakeRoom(t *testing.T) {
 	})
 }
 
-// What dies in this memory and goes to ever more of its queues is refused in the end: it stays where it is.
+// Dead letters that fan out to more and more queues in the same log are eventually rejected, and stay in their source
+// queue.
 func TestLettersThatMultiplyAreBounded(t *testing.T) {
 	l := NewLog(1<<20, func([]queue.ID) {})
 	refused := 0

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// loop gives the same octets again and again.
+// loop is a reader that repeats the same bytes forever.
 type loop struct {
 	data []byte
 	pos  int
@@ -28,7 +28,7 @@ func payloadOf(frame []byte) []byte { return frame[frameHeaderSize : len(frame)-
 
 var persistent = Properties{ContentType: "application/json", DeliveryMode: 2}
 
-// noAllocs fails the test when f allocates once it has run.
+// noAllocs fails the test if f allocates after a warm-up call.
 func noAllocs(t *testing.T, name string, f func()) {
 	t.Helper()
 	f()

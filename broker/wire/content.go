@@ -9,16 +9,15 @@ import (
 // BodySizeMax is the largest body that a header may announce: RabbitMQ's 512 MiB.
 const BodySizeMax = 512 << 20
 
-// contentHeaderSize is that of class id, weight and body size, which stand before the properties.
+// contentHeaderSize is the size of the class ID, weight and body size fields that precede the properties.
 const contentHeaderSize = 12
 
-// ContentHeader is the header frame of a message. All but the numbers is borrowed
-// from the payload.
+// ContentHeader is the header frame of a message. Its slices point into the frame's payload.
 type ContentHeader struct {
 	ClassID    uint16
 	BodySize   uint64
-	Properties []byte       // flags and list exactly as on the wire, checked
-	View       PropertyView // of Properties
+	Properties []byte       // validated property flags and list, as on the wire
+	View       PropertyView // a view of Properties
 }
 
 // ParseHeader decodes a header frame's payload. Its errors name no method: the
@@ -53,9 +52,8 @@ func (h *ContentHeader) Parse(payload []byte) error {
 	return nil
 }
 
-// AppendContent appends a header frame and as many body frames as frameMax asks
-// for (0: one), none for an empty body. Properties are flags and list as on the
-// wire; they cannot be split and go out as they are.
+// AppendContent appends a header frame and the body, split into frames of at most frameMax (0 means unlimited). An
+// empty body has no frame. properties holds the encoded flags and list, which are written unchanged and never split.
 func AppendContent(dst []byte, channel uint16, frameMax uint32, classID uint16, properties, body []byte) []byte {
 	part := len(body)
 	if frameMax != 0 {

@@ -123,7 +123,7 @@ func TestViewHeader(t *testing.T) {
 	}
 }
 
-func TestParseHeaderErrors(t *testing.T) { // features A9
+func TestParseHeaderErrors(t *testing.T) { // compatibility row A9
 	header := func(class, weight uint16, size uint64) []byte {
 		return appendShort(appendLonglong(appendShort(appendShort(nil, class), weight), size), 0)
 	}
@@ -163,7 +163,7 @@ func TestAppendContent(t *testing.T) {
 		{8185, 8192, []int{8184, 1}},
 		{20000, 8192, []int{8184, 8184, 3632}},
 		{200_000, 0, []int{200_000}},
-		{5000, 1, []int{4088, 912}}, // no peer has less than 4096
+		{5000, 1, []int{4088, 912}}, // frame-max is at least 4096
 	}
 	for _, tt := range tests {
 		t.Run(fmt.Sprintf("%d octets at frame-max %d", tt.body, tt.frameMax), func(t *testing.T) {

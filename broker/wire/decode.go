@@ -15,15 +15,14 @@ var (
 	errOtherMethod = errors.New("the payload belongs to a different method")
 )
 
-// decoder takes a method's fields from its payload. After the first failure it
-// gives zero values; err tells.
+// decoder reads a method's fields from its payload. After the first error, it keeps err and returns zero values.
 type decoder struct {
 	b        []byte
 	interner *Interner // nil: strings are copied
 	err      error
 }
 
-// take returns the next n octets, nil when there are not as many.
+// take returns the next n bytes, or nil if fewer remain.
 func (d *decoder) take(n int) []byte {
 	if d.err != nil || n > len(d.b) {
 		d.fail(errShort)
@@ -68,7 +67,7 @@ func (d *decoder) longlong() uint64 {
 	return 0
 }
 
-// shortstr is UTF-8 in methods, as RabbitMQ demands.
+// shortstr reads a short string, which must be valid UTF-8, as in RabbitMQ.
 func (d *decoder) shortstr() string {
 	b := d.take(int(d.octet()))
 	if len(b) == 0 {
@@ -92,7 +91,7 @@ func (d *decoder) messageKey() string {
 
 func (d *decoder) longOctets() []byte {
 	n := d.long()
-	if uint64(n) > uint64(len(d.b)) { // before n becomes an int
+	if uint64(n) > uint64(len(d.b)) { // check before converting n to int
 		d.fail(errShort)
 		return nil
 	}
@@ -104,7 +103,7 @@ func (d *decoder) longstr() string { return string(d.longOctets()) }
 // bytes returns a copy, which is never nil.
 func (d *decoder) bytes() []byte { return append([]byte{}, d.longOctets()...) }
 
-// table returns nil for an empty one.
+// table reads a field table. It returns nil for an empty table.
 func (d *decoder) table() Table {
 	b := d.longOctets()
 	if len(b) == 0 || d.err != nil {

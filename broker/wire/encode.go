@@ -16,8 +16,8 @@ func appendShort(dst []byte, v uint16) []byte    { return binary.BigEndian.Appen
 func appendLong(dst []byte, v uint32) []byte     { return binary.BigEndian.AppendUint32(dst, v) }
 func appendLonglong(dst []byte, v uint64) []byte { return binary.BigEndian.AppendUint64(dst, v) }
 
-// appendShortstr cuts at 255 octets: names are checked where they enter, and an
-// encoder on the way out must not bring a node down.
+// appendShortstr truncates s to 255 bytes instead of panicking. Names are validated on input, and encoding must not
+// crash the node.
 func appendShortstr(dst []byte, s string) []byte {
 	s = s[:min(len(s), shortStringMax)]
 	dst = append(dst, byte(len(s)))
@@ -34,7 +34,7 @@ func appendBytes(dst []byte, b []byte) []byte {
 	return append(dst, b...)
 }
 
-// appendTable writes an empty table for one that AMQP cannot express, see AppendMethodFrame.
+// appendTable appends t, or an empty table if t cannot be encoded; see AppendMethodFrame.
 func appendTable(dst []byte, t Table) []byte {
 	out, err := AppendTable(dst, t)
 	if err != nil {

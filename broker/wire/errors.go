@@ -6,10 +6,10 @@ import (
 	"unicode/utf8"
 )
 
-// replyTextMax is how long a reply text may be: it travels as a short string.
+// replyTextMax is the maximum length of a reply text, which is a short string.
 const replyTextMax = 255
 
-// Error is a breach of the protocol or a refusal, as it is told to the client.
+// Error is a protocol violation or a rejected operation, as reported to the client.
 type Error struct {
 	Code     uint16
 	Text     string // the explanation, without the code's name
@@ -55,9 +55,8 @@ func validText(text string) string {
 	return string(valid)
 }
 
-// Close returns the method that tells the error to a client, and the channel it
-// goes out on: connection.close on channel 0 for hard codes and for every error
-// of channel 0, else channel.close.
+// Close returns the channel and method that report the error: connection.close on channel 0 for hard errors and all
+// errors on channel 0, and otherwise channel.close.
 func (e *Error) Close(channel uint16) (uint16, Method) {
 	if channel == 0 || Hard(e.Code) {
 		return 0, &ConnectionClose{ReplyCode: e.Code, ReplyText: e.ReplyText(), ClassID: e.ClassID, MethodID: e.MethodID}
@@ -78,7 +77,7 @@ func cutReplyText(text string) string {
 	return text[:end] + "..."
 }
 
-// frameFault is RabbitMQ's error for a frame that it cannot follow.
+// frameFault returns RabbitMQ's error for an invalid frame.
 func frameFault(code uint16, frameType uint8, payload []byte, reason string) *Error {
 	const snippet = 16
 	which := "all"
@@ -92,10 +91,10 @@ func frameFault(code uint16, frameType uint8, payload []byte, reason string) *Er
 	return &Error{Code: code, Text: text}
 }
 
-// Unexpected is the error for a frame that may not come in the state that its connection is in.
+// Unexpected returns the error for a frame that is not allowed in the connection's current state.
 func (f Frame) Unexpected() error { return frameFault(UnexpectedFrame, f.Type, f.Payload, "") }
 
-// erlangText prints octets as Erlang's ~p does: as text where all is printable.
+// erlangText formats bytes like Erlang's ~p, which shows them as text if all are printable.
 func erlangText(b []byte) string {
 	if len(b) == 0 {
 		return "<<>>"
@@ -108,7 +107,7 @@ func erlangText(b []byte) string {
 	return "<<" + strconv.Quote(string(b)) + ">>"
 }
 
-// erlangOctets prints octets as Erlang's ~w does. No more are printed than a reply text holds.
+// erlangOctets formats bytes like Erlang's ~w, stopping at the length limit of a reply text.
 func erlangOctets(b []byte) string {
 	out := []byte("<<")
 	for i, c := range b {

@@ -60,7 +60,7 @@ func TestErrorWraps(t *testing.T) {
 	}
 }
 
-func TestHardCodes(t *testing.T) { // features A1, A2
+func TestHardCodes(t *testing.T) { // compatibility rows A1, A2
 	for _, code := range []uint16{311, 312, 313, 403, 404, 405, 406} {
 		if Hard(code) {
 			t.Errorf("%d %s is soft", code, Name(code))
@@ -73,7 +73,7 @@ func TestHardCodes(t *testing.T) { // features A1, A2
 	}
 }
 
-func TestParseGreeting(t *testing.T) { // features A7
+func TestParseGreeting(t *testing.T) { // compatibility row A7
 	tests := []struct {
 		name    string
 		header  string

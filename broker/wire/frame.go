@@ -15,7 +15,7 @@ const (
 // FrameMinSize is the frame-max that every peer accepts.
 const FrameMinSize = 4096
 
-// FrameOverhead is what a frame costs beside its payload: header and end octet.
+// FrameOverhead is the size of a frame's header and end marker.
 const FrameOverhead = frameHeaderSize + 1
 
 const (
@@ -23,7 +23,7 @@ const (
 	frameEnd        = 0xCE
 )
 
-// Frame is one frame. Its payload is borrowed from the reader that gave it.
+// Frame is one AMQP frame. Its payload points into the Reader's buffer.
 type Frame struct {
 	Type    uint8
 	Channel uint16
@@ -43,8 +43,7 @@ func AppendHeartbeat(dst []byte) []byte {
 	return append(dst, FrameHeartbeat, 0, 0, 0, 0, 0, 0, frameEnd)
 }
 
-// beginFrame appends a frame's header with its size left open; endFrame closes
-// the frame that began at start.
+// beginFrame appends a frame header with a placeholder size, which endFrame fills in.
 func beginFrame(dst []byte, frameType uint8, channel uint16) []byte {
 	return append(dst, frameType, byte(channel>>8), byte(channel), 0, 0, 0, 0)
 }

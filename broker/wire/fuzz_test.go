@@ -35,8 +35,8 @@ func allocated() uint64 {
 	return sample[0].Value.Uint64()
 }
 
-// frugal runs f and fails when it allocates more than 4 times the input and 64 KiB.
-// Other goroutines of the process count too: what is too much is tried again.
+// frugal fails if f allocates more than 64 KiB plus 4 times the input size. It retries, because other goroutines'
+// allocations are counted too.
 func frugal(t *testing.T, input int, f func()) {
 	t.Helper()
 	limit := uint64(4*input + 64<<10)
@@ -136,7 +136,7 @@ func FuzzTable(f *testing.F) {
 		if err != nil {
 			t.Fatalf("% x was written as % x: %v", in, out, err)
 		}
-		if back := mustTable(t, again); !bytes.Equal(back, out) { // octets, not values: NaN is not itself
+		if back := mustTable(t, again); !bytes.Equal(back, out) { // compare bytes, because NaN != NaN
 			t.Fatalf("% x was written as % x, then as % x", in, out, back)
 		}
 		for key := range table {
@@ -170,7 +170,7 @@ func FuzzParseHeader(f *testing.F) {
 		checkAccepted(t, h.Properties)
 		var p Properties
 		frugal(t, len(in), func() { p, err = ParseProperties(h.Properties) })
-		if err != nil { // headers that are sound but too much for memory
+		if err != nil { // valid headers that would take too much memory
 			return
 		}
 		again, err := ParseProperties(mustProperties(t, p))

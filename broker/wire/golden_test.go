@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// golden returns what real clients sent to a recording server, by file:
-// testdata/frames/<client>-<version>-<what>.hex, one frame a line.
+// golden returns frames recorded from real clients, by file. The files are
+// testdata/frames/<client>-<version>-<what>.hex, with one frame per line.
 func golden(t testing.TB) map[string][][]byte {
 	t.Helper()
 	names, err := filepath.Glob("testdata/frames/*.hex")
@@ -65,8 +65,7 @@ func TestGoldenFramesComeBack(t *testing.T) {
 	}
 }
 
-// checkGoldenMethod: a method comes back byte for byte, and one with a table whose
-// keys were in another order with the same octets otherwise placed.
+// checkGoldenMethod checks that a method re-encodes to the same bytes, apart from the order of table keys.
 func checkGoldenMethod(t *testing.T, f Frame, in []byte) {
 	m, err := ParseMethod(f.Payload)
 	if err != nil {
@@ -93,7 +92,7 @@ func hasTable(m Method) bool {
 	return false
 }
 
-// checkGoldenHeader: properties travel untouched, and their values survive a rewrite.
+// checkGoldenHeader checks that properties pass through unchanged, and that their values survive re-encoding.
 func checkGoldenHeader(t *testing.T, f Frame, in []byte) {
 	h, err := ParseHeader(f.Payload)
 	if err != nil {

@@ -1,9 +1,8 @@
 package wire
 
-// The methods of every message, without allocations.
+// Allocation-free codecs for the methods that are used for every message.
 
-// Decode decodes a method frame's payload that holds basic.publish into m, all of
-// whose fields it sets. Exchange and routing key come from in.
+// Decode decodes a basic.publish payload, overwriting all fields of m. The exchange and routing key are interned.
 func (m *BasicPublish) Decode(payload []byte, in *Interner) error {
 	d, err := begin(payload, KeyBasicPublish)
 	if err != nil {
@@ -14,7 +13,7 @@ func (m *BasicPublish) Decode(payload []byte, in *Interner) error {
 	return d.finish(KeyBasicPublish, payload)
 }
 
-// Decode decodes a method frame's payload that holds basic.ack into m.
+// Decode decodes a basic.ack payload into m.
 func (m *BasicAck) Decode(payload []byte) error {
 	d, err := begin(payload, KeyBasicAck)
 	if err != nil {
@@ -46,7 +45,7 @@ func AppendAck(dst []byte, channel uint16, deliveryTag uint64, multiple bool) []
 	return endFrame(m.append(beginMethod(dst, channel, KeyBasicAck)), start)
 }
 
-// AppendNack appends the method frame of basic.nack: a confirm that never comes.
+// AppendNack appends the method frame of basic.nack: a negative publisher confirm.
 func AppendNack(dst []byte, channel uint16, deliveryTag uint64, multiple bool) []byte {
 	m := BasicNack{DeliveryTag: deliveryTag, Multiple: multiple}
 	start := len(dst)

@@ -2,12 +2,11 @@ package wire
 
 import "encoding/binary"
 
-// internSlots bounds an Interner: so many strings, each of at most 255 octets.
+// internSlots is the capacity of an Interner. Each string is at most 255 bytes.
 const internSlots = 256
 
-// Interner keeps the strings seen last, so that an exchange or a routing key that
-// comes again costs no allocation. It is for one goroutine. The zero value is
-// empty; a nil one copies every string.
+// Interner caches recent strings, so that a repeated exchange name or routing key needs no allocation. It is not safe
+// for concurrent use. The zero value is ready to use, and a nil Interner copies every string.
 type Interner struct {
 	slots []string
 }
@@ -30,8 +29,7 @@ func (in *Interner) String(b []byte) string {
 	return *slot
 }
 
-// internHash needs to be quick, not strong: who makes strings collide pays for
-// copies and gains nothing.
+// internHash is fast but not collision resistant. A collision only costs a copy.
 func internHash(b []byte) uint64 {
 	const mul = 0x9E3779B97F4A7C15
 	h := uint64(len(b)) * mul

@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// methodHeaderSize is that of class and method id.
+// methodHeaderSize is the size of the class and method IDs.
 const methodHeaderSize = 4
 
 // Method is one of the specification's methods, always a pointer to its struct.
@@ -26,9 +26,8 @@ type MethodKey uint32
 // IDs returns the ids of class and method.
 func (k MethodKey) IDs() (class, method uint16) { return uint16(k >> 16), uint16(k) }
 
-// PeekMethod tells which method a method frame's payload holds, so that hot
-// methods can be decoded without a call of ParseMethod. It is 0 for a payload
-// without ids.
+// PeekMethod returns the key of the method in payload, or 0 if payload is too short. It lets hot paths skip
+// ParseMethod.
 func PeekMethod(payload []byte) MethodKey {
 	if len(payload) < methodHeaderSize {
 		return 0
@@ -36,7 +35,7 @@ func PeekMethod(payload []byte) MethodKey {
 	return MethodKey(binary.BigEndian.Uint32(payload))
 }
 
-// ParseMethod decodes a method frame's payload into values of their own.
+// ParseMethod decodes a method frame's payload. The result does not alias payload.
 func ParseMethod(payload []byte) (Method, error) {
 	key := PeekMethod(payload)
 	m := newMethod(key)
@@ -52,9 +51,8 @@ func ParseMethod(payload []byte) (Method, error) {
 	return m, nil
 }
 
-// AppendMethodFrame appends a method frame. What AMQP cannot express is a fault
-// of the caller's that must not stop a node: a short string beyond 255 octets is
-// cut, a table that AppendTable refuses goes out empty.
+// AppendMethodFrame appends a method frame. Values that AMQP cannot encode are a bug in the caller, but must not crash
+// the node: a short string is truncated to 255 bytes, and a table that AppendTable rejects is sent empty.
 func AppendMethodFrame(dst []byte, channel uint16, m Method) []byte {
 	start := len(dst)
 	dst = beginFrame(dst, FrameMethod, channel)
@@ -63,7 +61,7 @@ func AppendMethodFrame(dst []byte, channel uint16, m Method) []byte {
 	return endFrame(m.append(dst), start)
 }
 
-// finish turns what went wrong into the error that RabbitMQ answers with.
+// finish returns RabbitMQ's error if decoding failed or left trailing bytes.
 func (d *decoder) finish(key MethodKey, payload []byte) error {
 	if d.err == nil && len(d.b) == 0 {
 		return nil

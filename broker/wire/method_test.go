@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// allMethods returns an empty one of each method.
+// allMethods returns a zero value of every method.
 func allMethods() []Method {
 	var all []Method
 	for class := MethodKey(0); class <= 100; class++ {
@@ -91,7 +91,7 @@ func TestMethodsKnowThemselves(t *testing.T) {
 	}
 }
 
-func TestParseMethodErrors(t *testing.T) { // features A10
+func TestParseMethodErrors(t *testing.T) { // compatibility row A10
 	publish := AppendMethodFrame(nil, 1, &BasicPublish{Exchange: "e", RoutingKey: "k"})
 	publish = publish[frameHeaderSize : len(publish)-1]
 	tests := []struct {

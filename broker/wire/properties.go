@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// PropertyFlags says which properties of class basic are there.
+// PropertyFlags is the set of basic properties that are present.
 type PropertyFlags uint16
 
-// The properties in the order in which they travel.
+// The property flags, in wire order.
 const (
 	HasContentType PropertyFlags = 1 << (15 - iota)
 	HasContentEncoding
@@ -33,10 +33,10 @@ const (
 
 var errPropertyFlags = errors.New("unknown property flags")
 
-// Properties are the properties of class basic as values. Append writes a property
-// when its flag is in Present or its value is not zero; to take one away, clear both.
+// Properties holds decoded basic properties. Append writes a property if its flag is in Present or its value is
+// nonzero. To remove a property, clear both.
 type Properties struct {
-	Present         PropertyFlags // as parsed: keeps those that are there and empty
+	Present         PropertyFlags // preserves properties that are present but empty
 	ContentType     string
 	ContentEncoding string
 	Headers         Table
@@ -53,8 +53,8 @@ type Properties struct {
 	ClusterID       string
 }
 
-// Text gives message_id, correlation_id, or timestamp in decimal: what a hash exchange
-// may be told to look at. False if it is not there.
+// Text returns a property that a hash exchange can use (message_id, correlation_id, or timestamp in decimal), and
+// whether it is present.
 func (p *Properties) Text(name string) (string, bool) {
 	switch {
 	case name == "message_id" && p.Present&HasMessageID != 0:
@@ -161,8 +161,8 @@ func (p *Properties) flags() PropertyFlags {
 	return flags
 }
 
-// Append appends property flags and list as they travel. It refuses strings beyond
-// 255 octets and headers that ViewProperties would refuse; on an error it returns nil.
+// Append appends the encoded property flags and list. It rejects strings over 255 bytes and headers that ViewProperties
+// would reject. On an error it returns nil.
 func (p Properties) Append(dst []byte) ([]byte, error) {
 	flags := p.flags()
 	dst = appendShort(dst, uint16(flags))

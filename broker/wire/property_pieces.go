@@ -5,28 +5,28 @@ import (
 	"slices"
 )
 
-// PropertyPieces are a message's properties taken apart, of which headers, reply-to and
-// expiration can be changed and all else stays what it is, to the octet.
+// PropertyPieces splits encoded properties so that the headers, reply-to and expiration can be changed. Everything else
+// is preserved byte for byte.
 type PropertyPieces struct {
 	Headers    []Entry
-	ReplyTo    []byte // with its length; nil when there is none
-	Expiration []byte // likewise
+	ReplyTo    []byte // with its length prefix; nil if absent
+	Expiration []byte // with its length prefix; nil if absent
 
 	flags      PropertyFlags
 	before     []byte // content type and encoding
 	between    []byte // delivery mode to correlation id
 	behindThem []byte // message id to cluster id
-	hadHeaders bool   // there was a table, be it empty
+	hadHeaders bool   // a headers table was present, even if empty
 }
 
-// SplitProperties takes properties apart. What it returns borrows from raw.
+// SplitProperties splits encoded properties. The result points into raw.
 func SplitProperties(raw []byte) (PropertyPieces, error) {
 	view, err := ViewProperties(raw)
 	if err != nil {
 		return PropertyPieces{}, err
 	}
 	p := PropertyPieces{flags: view.Present}
-	rest := raw[2:] // checked: what follows cannot run out of octets
+	rest := raw[2:] // raw is validated, so the reads below are in bounds
 	take := func(size int) []byte {
 		piece := rest[:size:size]
 		rest = rest[size:]
@@ -98,8 +98,7 @@ func (p *PropertyPieces) Join(dst []byte) ([]byte, error) {
 	return append(dst, p.behindThem...), nil
 }
 
-// SetHeader gives a header another value, its type's octet included, where it is,
-// or puts it behind the others.
+// SetHeader replaces a header's value in place, or appends the header. value includes the type tag.
 func (p *PropertyPieces) SetHeader(key string, value []byte) {
 	for i := range p.Headers {
 		if p.Headers[i].Key == key {
@@ -110,7 +109,7 @@ func (p *PropertyPieces) SetHeader(key string, value []byte) {
 	p.Headers = append(p.Headers, Entry{Key: key, Value: value})
 }
 
-// DropHeader takes a header out, wherever it is and however often.
+// DropHeader removes every occurrence of a header.
 func (p *PropertyPieces) DropHeader(key string) {
 	p.Headers = slices.DeleteFunc(p.Headers, func(e Entry) bool { return e.Key == key })
 }

@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 )
 
-// PropertyView is what a broker asks of a message's properties, found in one walk
-// over their encoding and borrowed from it.
+// PropertyView holds the properties that the broker needs. It is filled in one pass, and its slices point into the
+// encoded properties.
 type PropertyView struct {
 	Present      PropertyFlags
 	DeliveryMode uint8
@@ -33,8 +33,7 @@ func (v *PropertyView) HeaderTable() (Table, error) {
 	return parseHeaderEntries(content, acceptedSlack)
 }
 
-// ViewProperties walks over property flags and list and checks all of them,
-// headers included, to the end of raw.
+// ViewProperties validates all encoded properties in raw, including the headers, and returns a view of them.
 func ViewProperties(raw []byte) (PropertyView, error) {
 	var v PropertyView
 	if err := v.parse(raw); err != nil {
@@ -92,9 +91,8 @@ func (v *PropertyView) parseHeaders(d *decoder) error {
 	return s.headers(content)
 }
 
-// SignLongs gives the integers of 64 bits in a table with its length the type l, in place. py-amqp
-// writes L, which RabbitMQ reads alike and never sends: most other clients do not know it. The
-// table has been checked.
+// SignLongs changes the type tag L to l, in place, in a validated, length-prefixed table. py-amqp writes 64-bit
+// integers as L. RabbitMQ accepts that tag but never sends it, and most other clients do not support it.
 func SignLongs(table []byte) {
 	if bytes.IndexByte(table, 'L') < 0 {
 		return
@@ -103,7 +101,7 @@ func SignLongs(table []byte) {
 	s.headers(table[4:])
 }
 
-// skipStrings goes over the short strings of flags a and b as far as they are there.
+// skipStrings skips the short string properties a and b, if present.
 func (d *decoder) skipStrings(flags, a, b PropertyFlags) {
 	if flags&a != 0 {
 		d.take(int(d.octet()))
@@ -113,7 +111,7 @@ func (d *decoder) skipStrings(flags, a, b PropertyFlags) {
 	}
 }
 
-// octetsIf borrows a short string when it is there. Properties need not be UTF-8.
+// octetsIf reads a short string, if present, without copying it. Properties need not be UTF-8.
 func (d *decoder) octetsIf(there bool) []byte {
 	if !there {
 		return nil

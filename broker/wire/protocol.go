@@ -1,19 +1,18 @@
 package wire
 
-// Greeting is what a client's first eight octets ask for.
+// Greeting is the protocol indicated by the first 8 bytes from a client.
 type Greeting uint8
 
 const (
 	GreetingUnknown      Greeting = iota
-	GreetingAMQP091               // AMQP 0-9-1, or 0-9, which is near enough
+	GreetingAMQP091               // AMQP 0-9-1, or the compatible 0-9
 	GreetingAMQP10                // AMQP 1.0, with SASL or without
 	GreetingOtherVersion          // a version of AMQP 0 newer than 0-9-1
 	GreetingHTTP                  // an HTTP request on the AMQP port
 	GreetingTLS                   // a TLS handshake on the plain port
 )
 
-// ProtocolHeader is what a client of AMQP 0-9-1 sends first, and what a server
-// answers to a version that it does not speak.
+// ProtocolHeader starts an AMQP 0-9-1 connection. A server also sends it to reject an unsupported version.
 const ProtocolHeader = "AMQP\x00\x00\x09\x01"
 
 const (
@@ -21,7 +20,7 @@ const (
 	protocolHeader1 = "AMQP\x03\x01\x00\x00" // AMQP 1.0 with SASL
 )
 
-// ParseGreeting tells what the first eight octets of a connection are.
+// ParseGreeting classifies the first 8 bytes of a connection.
 func ParseGreeting(h [8]byte) Greeting {
 	switch {
 	case string(h[:]) == ProtocolHeader, string(h[:]) == "AMQP\x01\x01\x00\x09":
@@ -40,9 +39,8 @@ func ParseGreeting(h [8]byte) Greeting {
 	return GreetingUnknown
 }
 
-// Refusal is the header that a server of 0-9-1 alone writes to a client whose
-// greeting it refuses, before it closes the socket: RabbitMQ's answers, except
-// that an AMQP 1.0 client learns what is spoken here.
+// Refusal returns the header that a 0-9-1-only server sends before it closes a connection with an unsupported greeting.
+// It matches RabbitMQ, except that an AMQP 1.0 client gets the 0-9-1 header.
 func (g Greeting) Refusal() string {
 	switch g {
 	case GreetingOtherVersion, GreetingAMQP10:

@@ -7,22 +7,21 @@ import (
 )
 
 const (
-	readBufferMin = 4 << 10  // of a new or idle connection
-	readBufferMax = 64 << 10 // read ahead on a busy one; a frame that needs more gets more
-	quietReads    = 16       // reads of less than a quarter before an empty buffer is halved
-	emptyReadsMax = 100      // reads without data or error before the source is given up
+	readBufferMin = 4 << 10  // for a new or idle connection
+	readBufferMax = 64 << 10 // for a busy connection; exceeded only to fit a larger frame
+	quietReads    = 16       // an empty buffer is halved after this many reads that fill under a quarter
+	emptyReadsMax = 100      // reads without data or error that are tolerated
 
-	// frameSizeFudge: clients are off by up to a frame's overhead often enough
-	// that RabbitMQ lets them be.
+	// frameSizeFudge is the tolerance above frame-max. RabbitMQ allows it because clients often forget the frame
+	// overhead.
 	frameSizeFudge = FrameOverhead
 )
 
-// Reader reads frames into a buffer of its own, which grows with what really
-// arrives and shrinks when little does. It is for one goroutine.
+// Reader reads frames into a buffer that grows and shrinks with the traffic. It is not safe for concurrent use.
 type Reader struct {
 	src        io.Reader
 	buf        []byte
-	start, end int // buf[start:end] has been read and not given out
+	start, end int // buf[start:end] holds the unconsumed bytes
 	payloadMax uint32
 	filled     bool // the last read filled the buffer: more is waiting
 	quiet      int  // reads in a row that used little of the buffer
@@ -34,11 +33,10 @@ func NewReader(src io.Reader, payloadMax uint32) *Reader {
 	return &Reader{src: src, payloadMax: payloadMax}
 }
 
-// SetPayloadMax sets the largest payload for the frames to come: frame-max less
-// FrameOverhead. It has no value for "no limit".
+// SetPayloadMax sets the payload limit for later frames: frame-max minus FrameOverhead. The limit cannot be disabled.
 func (r *Reader) SetPayloadMax(payloadMax uint32) { r.payloadMax = payloadMax }
 
-// Buffered returns how many octets have been read and not given out yet.
+// Buffered returns the number of bytes that have been read but not consumed.
 func (r *Reader) Buffered() int { return r.end - r.start }
 
 // Unread returns the bytes that Buffered counts. They are valid until the next read.
@@ -53,9 +51,8 @@ func (r *Reader) ReadGreeting() (h [8]byte, err error) {
 	return h, nil
 }
 
-// ReadFrame reads one frame; its payload is borrowed until the next call.
-// io.EOF comes unchanged at a frame's border and as io.ErrUnexpectedEOF inside
-// one. After an *Error the stream cannot be followed further.
+// ReadFrame reads one frame, whose payload is valid until the next call. It returns io.EOF between frames and
+// io.ErrUnexpectedEOF inside one. After an *Error, the stream is unusable.
 func (r *Reader) ReadFrame() (Frame, error) {
 	if err := r.fill(frameHeaderSize); err != nil {
 		return Frame{}, err
@@ -63,7 +60,7 @@ func (r *Reader) ReadFrame() (Frame, error) {
 	h := r.buf[r.start:]
 	f := Frame{Type: h[0], Channel: binary.BigEndian.Uint16(h[1:])}
 	size := binary.BigEndian.Uint32(h[3:])
-	if uint64(size) > uint64(r.payloadMax)+frameSizeFudge { // before the buffer grows for it
+	if uint64(size) > uint64(r.payloadMax)+frameSizeFudge { // check before growing the buffer
 		return Frame{}, frameFault(FrameError, f.Type, nil, fmt.Sprintf("{frame_too_large,%d,%d}", size, r.payloadMax))
 	}
 	whole := frameHeaderSize + int(size) + 1
@@ -79,8 +76,8 @@ func (r *Reader) ReadFrame() (Frame, error) {
 	return f, f.check()
 }
 
-// Peek reads as far as it takes to say whose the next frame is, which stays to be read; method
-// is 0 for a frame without one. A source that gives up for now may be read again.
+// Peek returns the channel and method of the next frame without consuming it. method is 0 for other frame types. After
+// a temporary read error, reading can continue.
 func (r *Reader) Peek() (channel uint16, method MethodKey, err error) {
 	if err := r.fill(frameHeaderSize); err != nil {
 		return 0, 0, err
@@ -96,7 +93,7 @@ func (r *Reader) Peek() (channel uint16, method MethodKey, err error) {
 	return channel, PeekMethod(r.buf[r.start+frameHeaderSize : r.end]), nil
 }
 
-// check refuses what is wrong with a frame whatever the state of its connection.
+// check rejects frames that are invalid in any connection state.
 func (f Frame) check() error {
 	switch {
 	case f.Type == FrameBody,
@@ -112,7 +109,7 @@ func (f Frame) check() error {
 	return frameFault(FrameError, f.Type, f.Payload, "unknown_frame")
 }
 
-// fill makes at least n octets available from start on.
+// fill reads until at least n unconsumed bytes are buffered.
 func (r *Reader) fill(n int) error {
 	if r.end-r.start >= n {
 		return nil
@@ -131,7 +128,7 @@ func (r *Reader) fill(n int) error {
 			r.quiet = 0
 		}
 		switch {
-		case r.end-r.start >= n: // an error will come again
+		case r.end-r.start >= n: // the next read will repeat any error
 		case err == io.EOF && r.end > r.start:
 			return io.ErrUnexpectedEOF
 		case err != nil:
@@ -148,7 +145,7 @@ func (r *Reader) fill(n int) error {
 	return nil
 }
 
-// prepare moves what is left to the front and fits the buffer to the traffic.
+// prepare moves the unconsumed bytes to the front and resizes the buffer for the traffic.
 func (r *Reader) prepare() {
 	size := len(r.buf)
 	switch {
@@ -161,8 +158,8 @@ func (r *Reader) prepare() {
 	r.move(size)
 }
 
-// makeRoom doubles a buffer that is full in the middle of a frame, so that
-// memory follows the octets that came and not the size that was announced.
+// makeRoom doubles a buffer that fills up mid-frame, so that memory use depends on the bytes received and not on the
+// announced size.
 func (r *Reader) makeRoom() { r.move(max(readBufferMin, 2*len(r.buf))) }
 
 // move puts the unread octets at the front of a buffer of the given size.
@@ -175,7 +172,7 @@ func (r *Reader) move(size int) {
 	r.start, r.buf = 0, to
 }
 
-// noEOF: what ends after a frame's header ends inside a frame.
+// noEOF converts io.EOF to io.ErrUnexpectedEOF, for reads inside a frame.
 func noEOF(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF

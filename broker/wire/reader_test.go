@@ -21,7 +21,7 @@ func readAll(r *Reader) (frames []Frame, err error) {
 	}
 }
 
-func TestReaderErrors(t *testing.T) { // features A9
+func TestReaderErrors(t *testing.T) { // compatibility row A9
 	tests := []struct {
 		name string
 		in   []byte
@@ -56,7 +56,7 @@ func TestReaderReads(t *testing.T) {
 		{FrameHeartbeat, 0, nil},
 		{FrameBody, 65535, bytes.Repeat([]byte("b"), 100_000)},
 		{FrameBody, 2, nil},
-		{FrameBody, 3, bytes.Repeat([]byte("c"), 131_072)}, // RabbitMQ's fudge: 8 above frame-max - 8
+		{FrameBody, 3, bytes.Repeat([]byte("c"), 131_072)}, // the largest payload that frameSizeFudge allows
 	}
 	for _, f := range want {
 		in = AppendFrame(in, f.Type, f.Channel, f.Payload)

@@ -6,14 +6,13 @@ import (
 	"time"
 )
 
-// Table is a field table. Types on the wire and in Go:
+// Table is a field table. The type tags on the wire map to these Go types:
 //
 //	t bool      b int8     B uint8    s int16   u uint16    I int32   i uint32
 //	l int64     L int64    f float32  d float64 D Decimal   T time.Time, UTC
 //	S string    A []any    F Table    V nil     x []byte
 //
-// L is written back as l. Of a key that comes twice the first value counts, as
-// in RabbitMQ.
+// L is written back as l. For a duplicate key, the first value wins, as in RabbitMQ.
 type Table = map[string]any
 
 // Decimal is Value / 10^Scale.
@@ -22,7 +21,7 @@ type Decimal struct {
 	Value int32
 }
 
-// ParseTable decodes a table with its length, which must fill b to its end.
+// ParseTable decodes a length-prefixed table, which must fill b exactly.
 func ParseTable(b []byte) (Table, error) {
 	content, err := longContent(b)
 	if err != nil {
@@ -34,8 +33,7 @@ func ParseTable(b []byte) (Table, error) {
 	return parseEntries(content)
 }
 
-// parseEntries decodes a table's entries. All is checked, sizes of Go values
-// included, before the first of them is made.
+// parseEntries decodes a table's entries. It validates them and estimates their memory use before it builds any value.
 func parseEntries(b []byte) (Table, error) {
 	s := scan{counting: true}
 	if err := s.table(b, 1); err != nil {
@@ -53,8 +51,8 @@ func (s *scan) build(b []byte, slack int) (Table, error) {
 	return build.table(len(b)), nil
 }
 
-// affordable holds the memory of values against the size of their encoding: an
-// empty table takes 5 octets on the wire and 300 in memory.
+// affordable rejects values that take far more memory than their encoding. A small table can take a few bytes on the
+// wire and 300 in memory.
 func (s *scan) affordable(size, slack int) error {
 	if s.cost+len(s.counts)*12+size > 4*size+slack {
 		return errTableCost
@@ -62,8 +60,7 @@ func (s *scan) affordable(size, slack int) error {
 	return nil
 }
 
-// LookupTable finds one entry of an encoded table (with its length) that has been
-// checked, as the headers of a PropertyView are, and decodes its value alone.
+// LookupTable decodes the value of one key in a validated, length-prefixed table, such as PropertyView.Headers.
 func LookupTable(b []byte, key string) (any, bool) {
 	b, err := longContent(b)
 	if err != nil {
@@ -98,8 +95,8 @@ func parseValue(b []byte, whole int) (any, bool) {
 	return build.value(), true
 }
 
-// builder makes values of entries that scan has checked. Keys and strings are
-// parts of s, one copy of the encoded table.
+// builder decodes entries that scan has validated. Keys and strings are substrings of s, a single copy of the encoded
+// table.
 type builder struct {
 	s      string
 	pos    int

@@ -9,10 +9,9 @@ import (
 	"time"
 )
 
-// AppendTable appends a table with its length, keys in order, so that equal tables
-// give equal octets. It refuses what ParseTable would not give: other Go types than
-// Table names, keys beyond 255 octets, nesting and entries beyond the bounds. On an
-// error it returns nil.
+// AppendTable appends a length-prefixed table with sorted keys, so that equal tables have equal encodings. It rejects
+// Go types not listed for Table, keys over 255 bytes, and too much nesting or too many entries. On an error it returns
+// nil.
 func AppendTable(dst []byte, t Table) ([]byte, error) { return appendEntries(dst, t, 1) }
 
 func appendEntries(dst []byte, t Table, depth int) ([]byte, error) {
@@ -57,7 +56,7 @@ func appendArray(dst []byte, a []any, depth int) ([]byte, error) {
 	return closeLength(dst, start)
 }
 
-// closeLength fills in the length that was left open at start.
+// closeLength fills in the length placeholder at start.
 func closeLength(dst []byte, start int) ([]byte, error) {
 	size := uint64(len(dst) - start - 4)
 	if size > math.MaxUint32 {

@@ -10,9 +10,9 @@ import (
 
 // Bounds of a field table.
 const (
-	TableDepthMax   = 32             // tables and arrays in each other, the outermost counted
+	TableDepthMax   = 32             // nesting depth of tables and arrays, including the outermost
 	TableEntriesMax = 1024           // of one table; message headers have room for brokerHeaders too
-	ArrayEntriesMax = math.MaxUint16 // of one array: a message may have thousands of keys in CC
+	ArrayEntriesMax = math.MaxUint16 // per array; CC may hold thousands of keys
 )
 
 var (
@@ -22,9 +22,8 @@ var (
 	errTableCost    = errors.New("the table would take too much memory when decoded")
 )
 
-// scan walks over encoded entries and checks them without building anything.
-// With counts set it also notes how many entries each table and array has, in the
-// order in which they begin, and what their Go values will cost.
+// scan validates encoded entries without decoding them. With counting set, it also records the entry count of each
+// table and array, in encoding order, and estimates the memory of the decoded values.
 type scan struct {
 	signing  bool // see SignLongs
 	counting bool
@@ -32,8 +31,7 @@ type scan struct {
 	cost     int // octets of memory, estimated
 }
 
-// fixedSize is the size of a value by its type; 0 for those that carry a length
-// or have no octets, and for unknown ones.
+// fixedSize returns the size of a fixed-width type. It returns 0 for variable-length, void and unknown types.
 func fixedSize(kind byte) int {
 	switch kind {
 	case 't', 'b', 'B':
@@ -142,7 +140,7 @@ func (s *scan) value(b []byte, depth int) (int, error) {
 	return 5 + len(content), err
 }
 
-// longContent returns what follows a length of 4 octets.
+// longContent returns the content of a value with a 4-byte length prefix.
 func longContent(b []byte) ([]byte, error) {
 	if len(b) < 4 {
 		return nil, errShort
@@ -168,11 +166,11 @@ func (s *scan) finish(slot, entries, cost int) {
 	}
 }
 
-// What Go values take, rounded up: a value in an interface, a map, an array.
+// boxCost is the memory that a value in an interface takes, rounded up.
 const boxCost = 24
 
 func mapCost(entries int) int {
-	const group = 8 // slots of a map's smallest piece, each of 16 octets key and 16 value
+	const group = 8 // slots per Go map group, each with a 16-byte key and a 16-byte value
 	switch {
 	case entries == 0:
 		return 48

@@ -5,15 +5,14 @@ import (
 	"fmt"
 )
 
-// Entry is one entry of a table, its value encoded: the type's octet and what follows.
+// Entry is one entry of a table. Value is still encoded, and starts with the type tag.
 type Entry struct {
 	Key   string
 	Value []byte
 }
 
-// SplitTable takes an encoded table, with its length, apart without decoding values,
-// so that what is put together again from them is the same to the octet. Doubles
-// are kept. The values are borrowed from b.
+// SplitTable splits a length-prefixed table without decoding its values, so that JoinTable restores the same bytes.
+// Duplicate keys are kept. The values point into b.
 func SplitTable(b []byte) ([]Entry, error) {
 	content, err := longContent(b)
 	if err != nil {
@@ -45,8 +44,8 @@ func splitEntries(content []byte) ([]Entry, error) {
 	return entries, nil
 }
 
-// JoinTable appends a table, with its length, of entries in their order. It refuses
-// keys beyond 255 octets and more entries than a table can have.
+// JoinTable appends a length-prefixed table of the entries, in order. It rejects keys over 255 bytes and too many
+// entries.
 func JoinTable(dst []byte, entries []Entry) ([]byte, error) {
 	if err := checkTable(len(entries), 1); err != nil {
 		return nil, err
@@ -67,8 +66,7 @@ func joinEntries(dst []byte, entries []Entry) ([]byte, error) {
 	return closeLength(dst, start)
 }
 
-// SplitArray takes an encoded array, with its type and length, apart into its
-// values, each with its type. They are borrowed from b.
+// SplitArray splits an encoded array, which starts with its type tag and length, into encoded values that point into b.
 func SplitArray(b []byte) ([][]byte, error) {
 	if len(b) == 0 || b[0] != 'A' {
 		return nil, fmt.Errorf("the field value is not an array")
@@ -93,7 +91,7 @@ func SplitArray(b []byte) ([][]byte, error) {
 	return values, nil
 }
 
-// JoinArray appends an array, with its type and length, of values.
+// JoinArray appends an array of encoded values, including its type tag and length.
 func JoinArray(dst []byte, values [][]byte) []byte {
 	dst = append(dst, 'A', 0, 0, 0, 0)
 	start := len(dst)

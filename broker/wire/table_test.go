@@ -15,7 +15,7 @@ func TestTableValues(t *testing.T) {
 	tests := []struct {
 		name  string
 		value any
-		hex   string // of type and value
+		hex   string // type tag and value
 	}{
 		{"t is a bool", true, "7401"},
 		{"b is signed, 8 bits", int8(-2), "62fe"},
@@ -86,7 +86,7 @@ func TestTableDialect(t *testing.T) {
 	}
 }
 
-// nested is a table with so many arrays of tables in each other: 2*arrays + 1 deep.
+// nested returns a table of alternating arrays and tables, 2*arrays + 1 levels deep.
 func nested(arrays int) Table {
 	table := Table{}
 	for range arrays {
@@ -139,7 +139,7 @@ func TestTableBounds(t *testing.T) {
 	}
 }
 
-// rawNested is nested without a bound, in octets.
+// rawNested encodes nested tables directly, bypassing the depth limit.
 func rawNested(depth int) []byte {
 	var b []byte
 	for range depth - 1 {

@@ -29,7 +29,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// Login is who asks the directory. The zero Login is the client itself, by its own password.
+// Login is the identity used to bind to the directory. The zero Login binds with the client's own credentials.
 type Login struct {
 	Anonymous    bool
 	DN, Password string
@@ -37,30 +37,31 @@ type Login struct {
 
 func (l Login) isClient() bool { return l == Login{} }
 
-// Config says where the directory is, how a client is found in it, and what is asked about it.
-// Patterns have RabbitMQ's variables, as in ${username}.
+// Config configures the LDAP servers, the user lookup and the authorization queries. Patterns may use RabbitMQ's
+// variables, such as ${username}.
 type Config struct {
-	Servers     []string // asked in turn until one can be reached
-	Port        int      // 0: 389
-	OverTLS     bool     // from the beginning
-	StartTLS    bool     // or once the server has agreed
+	Servers     []string // tried in order until one is reachable
+	Port        int      // default 389
+	OverTLS     bool     // connect with TLS (LDAPS)
+	StartTLS    bool     // upgrade a plain connection to TLS
 	TLS         *tls.Config
-	ServerName  string        // in the certificates of all servers; "": what they are reached by
-	Timeout     time.Duration // for each question, with its connection; 0: 15 s
-	Connections int           // at the same time; 0: 64
+	ServerName  string        // expected in every server's certificate; defaults to the host name
+	Timeout     time.Duration // per query, including connection setup; default 15 s
+	Connections int           // maximum concurrent connections; default 64
 
-	UserDN   string // the client's name in the directory, or what it is looked up by; "": ${username}
-	BindName string // what it logs in as, where that is another; "": UserDN
-	// LookupAttribute holds what UserDN says, somewhere under LookupBase; "": UserDN is the name itself.
+	UserDN   string // pattern for the user's DN or lookup value; default ${username}
+	BindName string // pattern for the bind name; defaults to UserDN
+	// LookupAttribute is the attribute that is searched for UserDN under LookupBase. If it is "", UserDN is the DN
+	// itself.
 	LookupAttribute, LookupBase string
 	LookupAs                    Login
-	GroupBase                   string // where nested groups are; "": LookupBase
-	AskAs                       Login  // for all queries
+	GroupBase                   string // search base for nested groups; defaults to LookupBase
+	AskAs                       Login  // bind identity for all queries
 
-	VHost, Resource, Topic string // queries: see RabbitMQ's guide to its plugin; "": all is granted
+	VHost, Resource, Topic string // queries in the syntax of RabbitMQ's LDAP plugin; "" allows everything
 	Tags                   string // a list of tags, each with its query; "": none
 
-	Verbose bool // the log tells of each decision, not only at level debug
+	Verbose bool // log every decision, even without debug logging
 	Logger  *slog.Logger
 }
 
@@ -69,22 +70,22 @@ const (
 	defaultTimeout     = 15 * time.Second
 	defaultConnections = 64
 	defaultUserDN      = "${username}"
-	// grantTime is how long an answer counts for a client that is logged in, as with a service over HTTP.
+	// grantTime is how long a client's permission checks are cached, as in the HTTP backend.
 	grantTime = 30 * time.Second
 )
 
-// Validate says what is missing or no query.
+// Validate reports missing settings and invalid queries.
 func (c *Config) Validate() error {
 	_, err := New(*c)
 	return err
 }
 
-// Backend knows what the directory says.
+// Backend authenticates and authorizes users against an LDAP directory.
 type Backend struct {
 	cfg                    Config
 	vhost, resource, topic check
 	tags                   []tagQuery
-	places                 chan struct{} // one for each connection
+	places                 chan struct{} // semaphore that limits connections
 }
 
 // New returns a Backend.
@@ -127,11 +128,11 @@ func New(cfg Config) (*Backend, error) {
 	return b, nil
 }
 
-// Name is RabbitMQ's.
+// Name returns RabbitMQ's name for the backend.
 func (b *Backend) Name() string { return "rabbit_auth_backend_ldap" }
 
-// Authenticate lets the directory check name and password, and asks for the client's tags. A
-// client that has proven who it is otherwise is only looked up.
+// Authenticate binds with the client's name and password, and queries its tags. A client that was authenticated by
+// other means is only looked up.
 func (b *Backend) Authenticate(ctx context.Context, c auth.Credentials) (auth.Account, error) {
 	u, err := b.find(ctx, c)
 	if err != nil {
@@ -139,25 +140,25 @@ func (b *Backend) Authenticate(ctx context.Context, c auth.Credentials) (auth.Ac
 	}
 	r := &permissions{b: b, user: u}
 	for _, tag := range b.tags {
-		if has, err := b.evaluate(ctx, u, tag.query, "tag", tag.name, nil); has && err == nil { // an error is in the log, and gives no tag, as in RabbitMQ
+		if has, err := b.evaluate(ctx, u, tag.query, "tag", tag.name, nil); has && err == nil { // as in RabbitMQ, an error is logged and grants no tag
 			r.tags = append(r.tags, tag.name)
 		}
 	}
 	return auth.Account{User: c.User, Rights: auth.Remember(r, grantTime, false)}, nil
 }
 
-// Authorize does the same, as in RabbitMQ: the directory must know the client, too.
+// Authorize calls Authenticate. As in RabbitMQ, the user must exist in the directory too.
 func (b *Backend) Authorize(ctx context.Context, c auth.Credentials) (auth.Account, error) {
 	return b.Authenticate(ctx, c)
 }
 
-// user is a client that the directory knows.
+// user is a client found in the directory.
 type user struct {
 	name, dn, password string
 	clientID           string // of an MQTT client
 }
 
-// find logs a client in at the directory and says what it is called there.
+// find authenticates a client against the directory and resolves its DN.
 func (b *Backend) find(ctx context.Context, c auth.Credentials) (*user, error) {
 	switch {
 	case c.User == "":
@@ -166,7 +167,7 @@ func (b *Backend) find(ctx context.Context, c auth.Credentials) (*user, error) {
 		return nil, fmt.Errorf("user %q: %w", c.User, errUserName)
 	case c.Proven && b.cfg.AskAs.isClient():
 		return nil, errors.New("cannot query LDAP for a user who logged in without a password; set auth_ldap.other_bind to something other than as_user")
-	case !c.Proven && c.Password == "": // which directories take for no login at all (RFC 4513, section 5.1.2)
+	case !c.Proven && c.Password == "": // this would be an unauthenticated bind (RFC 4513, section 5.1.2)
 		return nil, fmt.Errorf("user '%s' - unauthenticated bind not allowed", c.User)
 	}
 	about := named(c.User)
@@ -175,7 +176,7 @@ func (b *Backend) find(ctx context.Context, c auth.Credentials) (*user, error) {
 	if c.Proven {
 		login = b.cfg.AskAs
 	}
-	if b.cfg.LookupAttribute != "" && !b.cfg.LookupAs.isClient() { // before it logs in, as whom it is found to be
+	if b.cfg.LookupAttribute != "" && !b.cfg.LookupAs.isClient() { // look up the DN first, then bind with it
 		if err := b.with(ctx, b.cfg.LookupAs, func(conn *goldap.Conn) error { return b.lookUp(conn, u) }); err != nil {
 			return nil, b.failed(err)
 		}
@@ -201,7 +202,7 @@ func (b *Backend) find(ctx context.Context, c auth.Credentials) (*user, error) {
 // errUserName refuses a name that a directory could truncate or alter, and so take for another user's.
 var errUserName = errors.New("an LDAP user name must be valid UTF-8 without NUL characters")
 
-// errRefused is for a login that failed because of what was said, not because nobody listened.
+// errRefused means that the server was reachable and rejected the credentials.
 var errRefused = errors.New("LDAP server rejected the user name or password")
 
 func bind(conn *goldap.Conn, as Login) error {
@@ -213,8 +214,7 @@ func bind(conn *goldap.Conn, as Login) error {
 	return err
 }
 
-// lookUp searches for the client's name in the directory. One that is not found, or not
-// alone, goes on with the name that it was searched by, as in RabbitMQ.
+// lookUp searches for the user's DN. As in RabbitMQ, it keeps the search value unless there is exactly one match.
 func (b *Backend) lookUp(conn searcher, u *user) error {
 	found, err := search(conn, b.cfg.LookupBase, goldap.ScopeWholeSubtree, b.cfg.LookupAttribute, u.dn)
 	switch {
@@ -228,7 +228,7 @@ func (b *Backend) lookUp(conn searcher, u *user) error {
 	return nil
 }
 
-// with runs do on a connection that somebody has logged in on.
+// with runs do on a connection that is bound with the given login.
 func (b *Backend) with(ctx context.Context, as Login, do func(*goldap.Conn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, b.cfg.Timeout)
 	defer cancel()
@@ -239,7 +239,7 @@ func (b *Backend) with(ctx context.Context, as Login, do func(*goldap.Conn) erro
 	return late(ctx, err)
 }
 
-// late is why an answer did not come, where that is the time.
+// late replaces err with the context's error if the request timed out or was canceled.
 func late(ctx context.Context, err error) error {
 	if err != nil && ctx.Err() != nil {
 		return fmt.Errorf("LDAP request canceled: %w", ctx.Err())
@@ -247,17 +247,17 @@ func late(ctx context.Context, err error) error {
 	return err
 }
 
-// reach logs in at the first server that lets it. The connection ends with ctx.
+// reach connects and binds to the first available server. The connection is closed when ctx ends.
 func (b *Backend) reach(ctx context.Context, as Login) (*goldap.Conn, error) {
 	select {
 	case b.places <- struct{}{}:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	end, _ := ctx.Deadline() // there is always one
+	end, _ := ctx.Deadline() // callers always set a deadline
 	var errs []error
 	for i, server := range b.cfg.Servers {
-		conn, err := b.connect(ctx, server, time.Until(end)/time.Duration(len(b.cfg.Servers)-i), as) // its share of the time
+		conn, err := b.connect(ctx, server, time.Until(end)/time.Duration(len(b.cfg.Servers)-i), as) // the remaining servers share the time
 		if err == nil {
 			context.AfterFunc(ctx, func() {
 				conn.Close()
@@ -267,7 +267,7 @@ func (b *Backend) reach(ctx context.Context, as Login) (*goldap.Conn, error) {
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", server, err))
 		if errors.Is(err, errRefused) {
-			break // the others would refuse it, too
+			break // the other servers would reject the credentials too
 		}
 	}
 	<-b.places
@@ -308,7 +308,7 @@ func (b *Backend) connect(ctx context.Context, server string, within time.Durati
 	return conn, nil
 }
 
-// failed is for an answer that did not come: operators have to know, unless the client has gone itself.
+// failed wraps err in ErrUnavailable and logs it, unless the client canceled the request.
 func (b *Backend) failed(err error) error {
 	if !errors.Is(err, context.Canceled) {
 		b.cfg.Logger.Error("LDAP request failed; access refused", "servers", strings.Join(b.cfg.Servers, " "), "error", err)
@@ -337,7 +337,7 @@ func (b *Backend) evaluate(ctx context.Context, u *user, query check, what, name
 		granted, err = false, nil
 	}
 	if b.cfg.AskAs.isClient() && errors.Is(err, errRefused) {
-		granted, err = false, nil // the client's password is another by now
+		granted, err = false, nil // the user's password has changed since login
 	}
 	if err != nil {
 		return false, b.failed(late(ctx, err))
@@ -350,7 +350,7 @@ func (b *Backend) evaluate(ctx context.Context, u *user, query check, what, name
 	return granted, nil
 }
 
-// visitor reaches the directory when something is first searched for, and tries that once.
+// visitor connects to the directory on the first search, and does not retry.
 type visitor func() (*goldap.Conn, error)
 
 func (reach visitor) Search(r *goldap.SearchRequest) (*goldap.SearchResult, error) {

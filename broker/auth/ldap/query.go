@@ -16,18 +16,18 @@ type searcher interface {
 	Search(*goldap.SearchRequest) (*goldap.SearchResult, error)
 }
 
-// question is what a query is about.
+// question is the context in which a query is evaluated.
 type question struct {
 	searcher
 	variables map[string]string
-	groups    string // where nested groups are
+	groups    string // search base for nested groups
 }
 
-// check is a query that is true or false. An error is neither: what could not be asked grants
-// nothing, in whatever it is nested.
+// check is a boolean query. An error is neither true nor false, so a failed query never grants access, however it is
+// nested.
 type check func(*question) (bool, error)
 
-// text is a query for texts: none, one, or an attribute's several.
+// text is a string query. It may return several values for a multi-valued attribute.
 type text func(*question) ([]string, error)
 
 type tagQuery struct {
@@ -37,20 +37,20 @@ type tagQuery struct {
 
 const (
 	anyEntry   = "(objectClass=*)" // a filter that every entry matches
-	groupsMost = 1000              // that a client may be in by way of others
+	groupsMost = 1000              // limit on a user's nested groups
 )
 
-// errNoEntry is neither yes nor no: directories say it, too, of an entry that who asks may not see, and
-// a "not" must not let in who is banned there.
+// errNoEntry is an error and not a false result, because directories also report unreadable entries as missing. A "not"
+// query on an unreadable group of banned users must not admit them.
 var errNoEntry = errors.New("LDAP entry does not exist or is not readable")
 
-// CheckQuery says what is wrong with a query of Config.
+// CheckQuery validates an authorization query.
 func CheckQuery(s string) error {
 	_, err := parseQuery(s)
 	return err
 }
 
-// CheckTags says what is wrong with Config's tags.
+// CheckTags validates a value for Config.Tags.
 func CheckTags(s string) error {
 	_, err := parseTags(s)
 	return err
@@ -93,7 +93,7 @@ func parseTags(s string) (tags []tagQuery, err error) {
 	return tags, nil
 }
 
-// toCheck knows all queries of RabbitMQ's that are true or false.
+// toCheck compiles any of RabbitMQ's boolean queries.
 func toCheck(t any) (check, error) {
 	unknown := fmt.Errorf("%v is not a valid LDAP query", t)
 	of, _ := t.(tuple)
@@ -132,7 +132,7 @@ func toCheck(t any) (check, error) {
 			return compare(x, y)
 		}, errors.Join(errA, errB)
 	}
-	terms := [3]string{1: "member", 2: "subtree"} // group, its attribute with members, and where it may be
+	terms := [3]string{1: "member", 2: "subtree"} // group, member attribute and search scope
 	for i, a := range args {
 		if i == len(terms) {
 			return nil, unknown
@@ -199,7 +199,7 @@ func toBranches(t any) (check, error) {
 	}, nil
 }
 
-// toAll joins queries: decisive is the answer that makes the others needless.
+// toAll compiles an "and" or "or" query. Evaluation stops at the first result that equals decisive.
 func toAll(t any, decisive bool) (check, error) {
 	of, ok := t.(list)
 	if !ok {
@@ -225,7 +225,7 @@ func toAll(t any, decisive bool) (check, error) {
 	}, nil
 }
 
-// graver is the first error, unless only the other says that the directory has no answer.
+// graver returns the more serious error: a, unless it is nil or errNoEntry and b is an error.
 func graver(a, b error) error {
 	if a == nil || (b != nil && errors.Is(a, errNoEntry)) {
 		return b
@@ -252,7 +252,7 @@ func toText(t any, substitute func(string, map[string]string) string) (text, err
 	return nil, fmt.Errorf("%v is not a string or attribute query", t)
 }
 
-// equal compares a text with another, or with each of an attribute's.
+// equal reports whether the single value on one side equals any value on the other.
 func equal(a, b []string) (bool, error) {
 	switch {
 	case len(a) == 1:
@@ -263,7 +263,7 @@ func equal(a, b []string) (bool, error) {
 	return len(a) > 0 && slices.Equal(a, b), nil
 }
 
-// match tells whether an expression is found in a text. One of both may be several; in RabbitMQ, too.
+// match reports whether any expression matches any text. As in RabbitMQ, only one side may have several values.
 func match(texts, expressions []string) (bool, error) {
 	if len(texts) > 1 && len(expressions) > 1 {
 		return false, nil
@@ -296,7 +296,7 @@ func (q *question) attribute(dn, name string) ([]string, error) {
 	return found[0].GetEqualFoldAttributeValues(name), nil
 }
 
-// inNested looks for a group among those that the client is in, that these are in, and so on.
+// inNested reports whether the user is a direct or indirect member of a group.
 func (q *question) inNested(group, member string, scope int) (bool, error) {
 	wanted := canonical(fillDN(group, q.variables))
 	open, seen := []string{q.variables["user_dn"]}, make(map[string]bool)
@@ -336,7 +336,7 @@ func search(in searcher, base string, scope int, attribute, value string) ([]*go
 // searchFilter finds the entries that match a filter, with the wanted attributes.
 func searchFilter(in searcher, base string, scope int, filter string, wanted ...string) ([]*goldap.Entry, error) {
 	if wanted == nil {
-		wanted = []string{"1.1"} // none (RFC 4511, section 4.5.1.8)
+		wanted = []string{"1.1"} // no attributes (RFC 4511, section 4.5.1.8)
 	}
 	found, err := in.Search(goldap.NewSearchRequest(base, scope, goldap.NeverDerefAliases, 0, 0, false, filter, wanted, nil))
 	switch {
@@ -348,7 +348,7 @@ func searchFilter(in searcher, base string, scope int, filter string, wanted ...
 	return found.Entries, nil
 }
 
-// canonical makes names alike that are the same to a directory.
+// canonical normalizes a DN for comparison.
 func canonical(dn string) string {
 	if parsed, err := goldap.ParseDN(dn); err == nil {
 		dn = parsed.String()

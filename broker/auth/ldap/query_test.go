@@ -11,7 +11,7 @@ import (
 	goldap "github.com/go-ldap/ldap/v3"
 )
 
-// tree answers searches as a directory with these entries. Filters are those that search makes.
+// tree is a fake directory. It supports only the filters that search builds.
 type tree struct {
 	entries map[string]map[string][]string
 	asked   []string
@@ -48,13 +48,13 @@ func TestB12QueriesAnswerAsRabbitMQs(t *testing.T) {
 		"ou=g,dc=d":            {},
 		"cn=users,ou=g,dc=d":   {"member": {anna}},
 		"cn=staff,ou=g,dc=d":   {"member": {"cn=users,ou=g,dc=d", "cn=all,ou=g,dc=d"}},
-		"cn=all,ou=g,dc=d":     {"member": {"cn=staff,ou=g,dc=d"}}, // round in circles
+		"cn=all,ou=g,dc=d":     {"member": {"cn=staff,ou=g,dc=d"}}, // a membership cycle
 		"cn=a\\,b,ou=g,dc=d":   {"uniqueMember": {anna}},
 		"cn=readers,ou=g,dc=d": {"member": {"cn=else,dc=d"}},
 	}}
 	for _, tt := range []struct {
 		query string
-		want  string // "error": nobody can say
+		want  string // "error" if the query fails
 	}{
 		{`{constant, true}.`, "true"},
 		{`{constant, false} % no`, "false"},
@@ -63,7 +63,7 @@ func TestB12QueriesAnswerAsRabbitMQs(t *testing.T) {
 		{`{in_group, "cn=users,ou=g,dc=d"}`, "true"},
 		{`{in_group, "cn=readers,ou=g,dc=d"}`, "false"},
 		{`{in_group, "cn=none,ou=g,dc=d"}`, "nothing there"},
-		{`{'not', {in_group, "cn=none,ou=g,dc=d"}}`, "nothing there"}, // it may be hidden, and have banned the client
+		{`{'not', {in_group, "cn=none,ou=g,dc=d"}}`, "nothing there"}, // the group may be unreadable and list the user as banned
 		{`{in_group, "cn=${vhost},ou=g,dc=d", "uniqueMember"}`, "true"},
 		{`{in_group_nested, "CN=all, ou=g,dc=d"}`, "true"},
 		{`{in_group_nested, "cn=readers,ou=g,dc=d", "member", subtree}`, "false"},
@@ -74,8 +74,8 @@ func TestB12QueriesAnswerAsRabbitMQs(t *testing.T) {
 		{`{'and', [{exists, "gone"}, {constant, false}]}`, "false"},
 		{`{'or', [{exists, "gone"}, {constant, true}]}`, "true"},
 		{`{'or', [{exists, "gone"}, {constant, false}]}`, "error"},
-		{`{'or', [{exists, "cn=none,dc=d"}, {exists, "gone"}]}`, "error"}, // and not a plain no, of which the log would say nothing
-		{`{'not', {'and', [{exists, "gone"}]}}`, "error"},                 // and nothing is granted by it
+		{`{'or', [{exists, "cn=none,dc=d"}, {exists, "gone"}]}`, "error"}, // a false result would not be logged
+		{`{'not', {'and', [{exists, "gone"}]}}`, "error"},                 // negating an error grants nothing
 		{`{'and', []}`, "true"},
 		{`{'or', []}`, "false"},
 		{`{equals, "${permission}", "read"}`, "true"},
@@ -134,7 +134,7 @@ func TestNoQueries(t *testing.T) {
 	}
 }
 
-// What a client calls itself is a value: never another piece of a name, a variable or a filter.
+// A user name cannot inject DN components, variables or filters.
 func TestNamesOfClientsAreValues(t *testing.T) {
 	for _, tt := range []struct{ pattern, user, want string }{
 		{"cn=${username},dc=d", "anna,ou=chiefs", `cn=anna\,ou=chiefs,dc=d`},

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// What an Erlang term is made of, as far as queries have it. A binary is a string here.
+// The Erlang term types that queries use. Binaries are parsed as strings.
 type (
 	atom  string
 	str   string
@@ -26,7 +26,7 @@ func joined(items []any) string {
 	return strings.Join(parts, ", ")
 }
 
-// word is an atom or a string.
+// word returns the text of an atom or a string.
 func word(t any) (string, bool) {
 	switch t := t.(type) {
 	case atom:
@@ -42,7 +42,7 @@ const depthMax = 64
 
 var errEnds = errors.New("unexpected end of the Erlang term")
 
-// reader reads a term.
+// reader parses Erlang terms.
 type reader struct {
 	rest  string
 	depth int
@@ -64,7 +64,7 @@ func parseTerm(s string) (any, error) {
 	return t, nil
 }
 
-// space skips what means nothing: blanks and comments.
+// space skips whitespace and comments.
 func (r *reader) space() {
 	for {
 		r.rest = strings.TrimLeft(r.rest, " \t\r\n")
@@ -75,7 +75,7 @@ func (r *reader) space() {
 	}
 }
 
-// skip goes past a mark if it stands here.
+// skip consumes mark if it is next, and reports whether it was.
 func (r *reader) skip(mark string) bool {
 	r.space()
 	rest, there := strings.CutPrefix(r.rest, mark)
@@ -123,7 +123,7 @@ func isOfAtom(c byte) bool {
 	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' || c == '@'
 }
 
-// items reads terms with commas between them, up to what closes them.
+// items reads comma-separated terms up to the closing delimiter.
 func (r *reader) items(closing string) (items []any, err error) {
 	r.depth++
 	if r.depth > depthMax {
@@ -150,7 +150,7 @@ func (r *reader) items(closing string) (items []any, err error) {
 	}
 }
 
-// quoted reads up to the closing quote. A backslash makes a character mean itself.
+// quoted reads up to the closing quote. A backslash escapes the next character.
 func (r *reader) quoted(quote byte) (string, error) {
 	var b strings.Builder
 	for i := 0; i < len(r.rest); i++ {

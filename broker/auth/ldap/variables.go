@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// named are the variables of a client's name, which in Active Directory may have its domain: DOMAIN\user.
+// named returns the variables for a user name. An Active Directory name, DOMAIN\user, also sets ad_domain and ad_user.
 func named(user string) map[string]string {
 	v := map[string]string{"username": user}
 	if domain, name, two := strings.Cut(user, `\`); two && domain != "" && name != "" && !strings.Contains(name, `\`) {
@@ -19,7 +19,7 @@ func named(user string) map[string]string {
 	return v
 }
 
-// fill puts values where their variables stand. What a value has of them stays as it is.
+// fill expands the variables in pattern. Variables inside values are not expanded.
 func fill(pattern string, variables map[string]string) string {
 	return strings.NewReplacer(placeholders(variables)...).Replace(pattern)
 }
@@ -38,8 +38,8 @@ func placeholders(variables map[string]string) []string {
 	return pairs
 }
 
-// fillDN does so in a name of the directory, where a value is one of its pieces (RFC 4514) but
-// for user_dn, which is a whole one. A pattern without pieces is a name for logging in alone.
+// fillDN is like fill, but escapes values for a DN (RFC 4514), except user_dn, which is already a DN. A pattern without
+// "=" is a plain bind name and gets no escaping.
 func fillDN(pattern string, variables map[string]string) string {
 	if !strings.Contains(pattern, "=") {
 		return fill(pattern, variables)

@@ -22,7 +22,7 @@ func ParseKey(text []byte) (any, error) {
 	if text = bytes.TrimSpace(text); bytes.HasPrefix(text, []byte("{")) {
 		var key jwk
 		if err := json.Unmarshal(text, &key); err != nil {
-			return nil, errors.New("the key is not a valid JSON Web Key") // the error could repeat a secret
+			return nil, errors.New("the key is not a valid JSON Web Key") // err could contain a secret
 		}
 		return key.verifier()
 	}
@@ -45,7 +45,7 @@ func ParseKey(text []byte) (any, error) {
 	return nil, fmt.Errorf("%q is neither a public key nor a certificate", block.Type)
 }
 
-// jwk is a key as a provider publishes it (RFC 7517), or one that is shared with it.
+// jwk is a JSON Web Key (RFC 7517): a provider's public key or a shared secret.
 type jwk struct {
 	ID    string `json:"kid"`
 	Type  string `json:"kty"`
@@ -55,12 +55,12 @@ type jwk struct {
 	E     string `json:"e"`
 	X     string `json:"x"`
 	Y     string `json:"y"`
-	K     string `json:"k"`     // of type oct
-	Value string `json:"value"` // of type MAC, as UAA has it: the secret itself
+	K     string `json:"k"`     // the encoded secret, for type oct
+	Value string `json:"value"` // the plain secret, for UAA's type MAC
 }
 
-// verifier is what signatures are checked with. Its type decides which methods fit: a public
-// key is never taken for a secret.
+// verifier returns the key for verifying signatures. Its Go type restricts the signing methods, so a public key is
+// never used as an HMAC secret.
 func (j *jwk) verifier() (any, error) {
 	part := func(text string) []byte {
 		b, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(text, "="))

@@ -17,28 +17,28 @@ import (
 )
 
 const (
-	answerMax     = 1 << 20          // bytes of what an identity provider says
-	fetchTime     = 10 * time.Second // for all of it
-	fetchPause    = 10 * time.Second // between two looks for a key that nobody knows,
-	fetchBurst    = 3                // but for as many at once
-	keysAge       = 5 * time.Minute  // until keys are looked at again, since one may be withdrawn
+	answerMax     = 1 << 20          // maximum response size from an identity provider
+	fetchTime     = 10 * time.Second // timeout for a whole fetch
+	fetchPause    = 10 * time.Second // average interval between fetches for unknown keys
+	fetchBurst    = 3                // fetches allowed in a burst
+	keysAge       = 5 * time.Minute  // keys are refetched after this time, to detect revocation
 	minRSABits    = 2048
 	discoveryPath = ".well-known/openid-configuration"
 )
 
-// keys are those that an identity provider signs with. They are fetched when a token
-// names one that is not known, so a rotated key is there with its first token.
+// keys caches an identity provider's signing keys. A token with an unknown key ID triggers a fetch, so a rotated key
+// works immediately.
 type keys struct {
-	given         map[string]any // by kid: they are not the provider's to change
-	metadata, url string         // url: "" is found in the metadata; neither: there are only those given
+	given         map[string]any // statically configured keys, by kid
+	metadata, url string         // an empty url is discovered from metadata; if both are empty, nothing is fetched
 	client        *http.Client
 
-	turn chan struct{} // of who fetches
+	turn chan struct{} // held during a fetch
 
 	mu      sync.Mutex
 	known   map[string]any // by kid
 	fetched time.Time
-	next    time.Time // from when on one more look is free
+	next    time.Time // rate limiter state; see mayFetch
 }
 
 func newKeys(p Provider) *keys {
@@ -61,7 +61,7 @@ func newSigner(p Provider) *signer {
 	return &signer{p, newKeys(p)}
 }
 
-// key is what a token must be signed with.
+// key returns the key that verifies the token.
 func (s *signer) key(ctx context.Context, t *jwt.Token) (any, error) {
 	if !slices.Contains(s.Algorithms, t.Method.Alg()) {
 		return nil, fmt.Errorf("signing algorithm %s is not allowed", t.Method.Alg())
@@ -73,7 +73,7 @@ func (s *signer) key(ctx context.Context, t *jwt.Token) (any, error) {
 	return s.keys.find(ctx, id)
 }
 
-// find looks for a key, at the provider if need be.
+// find returns a key, fetching it from the provider if necessary.
 func (k *keys) find(ctx context.Context, id string) (any, error) {
 	if key, given := k.given[id]; given || (k.metadata == "" && k.url == "") {
 		return key, missing(key, id)
@@ -89,11 +89,11 @@ func (k *keys) find(ctx context.Context, id string) (any, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	key, fetched := k.look(id) // another may have fetched it meanwhile
+	key, fetched := k.look(id) // another goroutine may have fetched it meanwhile
 	if (key != nil && time.Since(fetched) < keysAge) || !k.mayFetch() {
 		return key, missing(key, id)
 	}
-	// Whoever asks may go away, and others need the keys as well: it is fetched to the end.
+	// Finish the fetch even if this caller cancels, because other logins need the keys too.
 	fetching, end := context.WithTimeout(context.WithoutCancel(ctx), fetchTime)
 	defer end()
 	known, err := k.fetch(fetching)
@@ -104,7 +104,7 @@ func (k *keys) find(ctx context.Context, id string) (any, error) {
 	}
 	k.mu.Unlock()
 	switch {
-	case err != nil && key != nil: // the provider is away: what it said last counts
+	case err != nil && key != nil: // the provider is unreachable, so use the cached key
 		return key, nil
 	case err != nil:
 		return nil, fmt.Errorf("fetch signing keys from the identity provider: %w: %w", auth.ErrUnavailable, err)
@@ -112,8 +112,8 @@ func (k *keys) find(ctx context.Context, id string) (any, error) {
 	return known[id], missing(known[id], id)
 }
 
-// mayFetch bounds what clients with made-up keys cost the provider. A key that is rotated soon
-// after a look is found all the same.
+// mayFetch rate-limits fetches, so that tokens with made-up key IDs cannot overload the provider. The burst allowance
+// still finds a key that is rotated just after a fetch.
 func (k *keys) mayFetch() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -134,7 +134,7 @@ func (k *keys) look(id string) (any, time.Time) {
 	return k.known[id], k.fetched
 }
 
-// fetchedAt is when they were last looked at; the zero time for those that are given.
+// fetchedAt returns the time of the last fetch, or zero if there was none.
 func (k *keys) fetchedAt() time.Time {
 	_, at := k.look("")
 	return at
@@ -164,7 +164,7 @@ func (k *keys) fetch(ctx context.Context) (map[string]any, error) {
 	}
 	known := make(map[string]any)
 	for _, key := range set.Keys {
-		if public, err := key.verifier(); err == nil && key.Use != "enc" { // what cannot be read signs nothing
+		if public, err := key.verifier(); err == nil && key.Use != "enc" { // skip invalid keys and encryption keys
 			known[key.ID] = public
 		}
 	}

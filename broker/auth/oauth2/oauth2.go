@@ -25,50 +25,52 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// Config says whose tokens count, and for what.
+// Config lists the resource servers and the identity providers that they trust.
 type Config struct {
-	// Servers are the names of this broker in tokens, each of which is for one of them.
+	// Servers are the resource servers. Each token is addressed to one of them.
 	Servers []Server
-	// Providers sign tokens; Servers know them by these names.
+	// Providers are the token issuers, keyed by the name used in Server.Provider.
 	Providers map[string]Provider
-	Logger    *slog.Logger // slog.Default()
+	Logger    *slog.Logger // default slog.Default()
 }
 
-// Server is a name of this broker, and what tokens grant that are for it: RabbitMQ's resource server.
+// Server is a resource server, as in RabbitMQ: an audience name for this broker and the rules for its tokens.
 type Server struct {
 	ID          string
-	Type        string              // of rich authorization requests that are meant for this broker; "": none are
-	Provider    string              // its name: "" is one, too
-	Aliases     map[string][]string // scopes that stand for others
-	ScopePrefix string              // of the scopes that are meant for this broker: ID and a dot
+	Type        string              // the accepted type of rich authorization requests; "" ignores them
+	Provider    string              // key in Config.Providers, which may be ""
+	Aliases     map[string][]string // scope aliases and their expansions
+	ScopePrefix string              // prefix of this broker's scopes; defaults to ID and a dot
 	// NoScopePrefix makes an empty ScopePrefix mean no prefix instead of the default.
 	NoScopePrefix bool
 	VerifyIssuer  bool // refuse tokens whose iss claim is not the provider's Issuer
-	AnyAudience   bool // also tokens that are for none of the Servers
-	Endless       bool // tokens need have no end
-	Expressions   bool // names in scopes are Perl's expressions, and not patterns with asterisks
-	// ScopesClaim is one more claim with scopes, besides "scope", or several with spaces between them; dots lead into it.
+	AnyAudience   bool // also accept tokens whose audience matches no Server
+	Endless       bool // accept tokens without an expiry time
+	Expressions   bool // scopes use Perl regular expressions instead of wildcards
+	// ScopesClaim is a space-separated list of claims that hold scopes in addition to "scope". Dots select nested
+	// claims.
 	ScopesClaim string
-	// UsernameClaims name the user, the first that is there; before "sub" and "client_id".
+	// UsernameClaims are tried in order for the user name, before "sub" and "client_id".
 	UsernameClaims []string
 }
 
-// Provider is an identity provider, as far as it signs tokens.
+// Provider configures how an identity provider's tokens are verified.
 type Provider struct {
-	Issuer string // where it says where its keys are, and where people log in
-	// MetadataPath is where it does so there, MetadataParams what it wants to hear for it; "": OpenID Connect's way.
+	Issuer string // base URL for metadata discovery
+	// MetadataPath and MetadataParams are the path under Issuer and the query parameters of the discovery request. The
+	// default path is that of OpenID Connect.
 	MetadataPath   string
 	MetadataParams map[string]string
-	KeysURL        string // of its keys; "": it is asked for that
-	// Keys are known beforehand, by their ids: what ParseKey makes.
+	KeysURL        string // JWKS URL; discovered if ""
+	// Keys are static signing keys from ParseKey, by key ID.
 	Keys       map[string]any
-	DefaultKey string // id of the key of tokens that name none
-	// Algorithms are those that tokens may be signed with; nil: all that fit a key.
+	DefaultKey string // key ID for tokens without a kid header
+	// Algorithms lists the allowed signing algorithms. nil allows any algorithm that fits the key.
 	Algorithms []string
-	Client     *http.Client // http.DefaultClient
+	Client     *http.Client // default http.DefaultClient
 }
 
-// Metadata is the address of what the provider says of itself; "" for one without.
+// Metadata returns the provider's discovery URL, or "" if it has no Issuer.
 func (p *Provider) Metadata() string {
 	if p.Issuer == "" {
 		return ""
@@ -82,7 +84,7 @@ func (p *Provider) Metadata() string {
 	return at
 }
 
-// Validate says what is missing.
+// Validate reports missing settings.
 func (c Config) Validate() error {
 	if len(c.Servers) == 0 {
 		return errNoID
@@ -111,23 +113,23 @@ func (c Config) Validate() error {
 var errNoID = errors.New("OAuth 2: the resource server ID is missing; set auth_oauth2.resource_server_id")
 
 const (
-	scopesMax  = 2048 // of a token
+	scopesMax  = 2048 // per token
 	latelyTime = 15 * time.Second
-	latelyMax  = 10_000 // tokens
+	latelyMax  = 10_000 // cached tokens
 	// clockSkew is how far the provider's clock may be ahead: a token is accepted this long before its nbf.
 	clockSkew = time.Minute
 )
 
-// methods are those that tokens may be signed with.
+// methods lists the supported signing algorithms.
 var methods = []string{"HS256", "HS384", "HS512", "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA"}
 
-// Backend knows who shows a token, by the token alone.
+// Backend authenticates and authorizes clients from the contents of a JWT.
 type Backend struct {
 	servers map[string]*server // by their IDs
-	open    []*server          // that take tokens which are for none
+	open    []*server          // servers with AnyAudience
 	parser  *jwt.Parser
 	logger  *slog.Logger
-	lately  auth.Memory[[sha256.Size]byte, *token] // found good
+	lately  auth.Memory[[sha256.Size]byte, *token] // recently verified tokens
 }
 
 type server struct {
@@ -138,7 +140,7 @@ type server struct {
 	issuerWarned atomic.Pointer[time.Time] // when an issuer mismatch was last logged
 }
 
-// New returns a Backend. Keys are fetched when the first token comes.
+// New returns a Backend. Signing keys are fetched on first use.
 func New(cfg Config) (*Backend, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -168,11 +170,11 @@ func New(cfg Config) (*Backend, error) {
 	return b, nil
 }
 
-// Name is RabbitMQ's.
+// Name returns RabbitMQ's name for the backend.
 func (b *Backend) Name() string { return "rabbit_auth_backend_oauth2" }
 
-// Authenticate takes the password for a token. Whatever user the client claims to be, the
-// token says who it is.
+// Authenticate treats the password as a token. The user name comes from the token, and the one that the client sent is
+// ignored.
 func (b *Backend) Authenticate(ctx context.Context, c auth.Credentials) (auth.Account, error) {
 	t, err := b.token(ctx, c.Password)
 	if err != nil {
@@ -181,12 +183,13 @@ func (b *Backend) Authenticate(ctx context.Context, c auth.Credentials) (auth.Ac
 	return auth.Account{User: t.user, Rights: t}, nil
 }
 
-// Authorize takes the token again: without one nobody has rights here.
+// Authorize calls Authenticate, because all permissions come from the token.
 func (b *Backend) Authorize(ctx context.Context, c auth.Credentials) (auth.Account, error) {
 	return b.Authenticate(ctx, c)
 }
 
-// meant is the one server that a token is for, as in RabbitMQ: what its audience names, else the only one that takes others.
+// meant selects a token's resource server as RabbitMQ does: the one in its audience, or else the only one with
+// AnyAudience.
 func (b *Backend) meant(claims jwt.MapClaims) (s *server, err error) {
 	for _, name := range words(claims["aud"]) {
 		named := b.servers[name]
@@ -208,11 +211,11 @@ func (b *Backend) meant(claims jwt.MapClaims) (s *server, err error) {
 	return nil, jwt.ErrTokenInvalidAudience
 }
 
-// token is what one grants that is good. Clients that come back all at once, and a page that asks all the time, show
-// the same one again: its signature, the costly part of a login, is checked now and then.
+// token verifies a token and returns its permissions. Results are cached briefly, because signature checks are
+// expensive, and reconnecting clients and the management UI present the same token repeatedly.
 func (b *Backend) token(ctx context.Context, text string) (*token, error) {
 	digest := sha256.Sum256([]byte(text))
-	if t, ok := b.lately.Find(digest); ok && t.keys.fetchedAt().Equal(t.keysOf) { // or its key may be withdrawn
+	if t, ok := b.lately.Find(digest); ok && t.keys.fetchedAt().Equal(t.keysOf) { // a later fetch may have revoked its key
 		return t, nil
 	}
 	t, err := b.read(ctx, text)
@@ -222,13 +225,13 @@ func (b *Backend) token(ctx context.Context, text string) (*token, error) {
 	return t, err
 }
 
-// read checks a token and reads what it grants.
+// read verifies a token and parses its permissions.
 func (b *Backend) read(ctx context.Context, text string) (*token, error) {
 	claims := jwt.MapClaims{}
 	var s *server
 	var keysOf time.Time
 	_, err := b.parser.ParseWithClaims(text, claims, func(t *jwt.Token) (key any, err error) {
-		if s, err = b.meant(claims); err != nil { // nobody has signed them yet: they choose among keys, no more
+		if s, err = b.meant(claims); err != nil { // the claims are not verified yet, so they only select the key
 			return nil, err
 		}
 		keysOf = s.signer.keys.fetchedAt()
@@ -271,7 +274,7 @@ func (b *Backend) read(ctx context.Context, text string) (*token, error) {
 	return t, nil
 }
 
-// add takes a scope whose prefix is off.
+// add records a scope whose prefix has been removed.
 func (t *token) add(text string, claims jwt.MapClaims) {
 	if tag, is := strings.CutPrefix(text, "tag:"); is {
 		t.tags = append(t.tags, tag)
@@ -299,10 +302,10 @@ func (s *server) username(claims jwt.MapClaims) string {
 	return "unknown"
 }
 
-// ofRequestingParty is where Keycloak's tokens of that kind have their scopes.
+// ofRequestingParty is the claim that holds the scopes in Keycloak's requesting party tokens.
 const ofRequestingParty = "authorization.permissions.scopes"
 
-// scopes are those of all claims that may have some.
+// scopes collects the scopes from all claims that can hold them.
 func (s *server) scopes(claims jwt.MapClaims) []string {
 	scopes := words(claims["scope"])
 	for _, path := range append(strings.Fields(s.ScopesClaim), ofRequestingParty) {
@@ -311,8 +314,8 @@ func (s *server) scopes(claims jwt.MapClaims) []string {
 	return scopes
 }
 
-// inside follows a path of claims, on through each item of a list. What ends at an object has scopes by the
-// broker's name there, without their prefix.
+// inside returns the scopes at a claim path, descending into every item of a list. If the path ends at an object, that
+// object maps resource server IDs to unprefixed scopes.
 func (s *server) inside(claim any, path []string) (scopes []string) {
 	switch claim := claim.(type) {
 	case []any:
@@ -339,7 +342,7 @@ func (s *server) inside(claim any, path []string) (scopes []string) {
 	return scopes
 }
 
-// words are a list's, or those of a text between spaces.
+// words returns the strings of a claim that is a list or a space-separated string.
 func words(claim any) (list []string) {
 	switch claim := claim.(type) {
 	case string:
@@ -354,16 +357,16 @@ func words(claim any) (list []string) {
 	return list
 }
 
-// token is what a good one grants until it expires.
+// token holds the permissions of a verified token.
 type token struct {
 	b       *Backend
 	syntax  *syntax
-	keys    *keys     // its signature was checked with one of them,
-	keysOf  time.Time // as they were fetched then
+	keys    *keys     // the key set that verified it
+	keysOf  time.Time // when that key set was fetched
 	user    string
 	tags    []string
 	scopes  []scope
-	open    []string  // scopes with the vhost's name in them, which each use brings
+	open    []string  // scopes that contain {vhost}, which is expanded on each check
 	expires time.Time // zero: never
 }
 
@@ -414,10 +417,10 @@ func (t *token) any(vhost string, grants func(*scope) bool) (bool, error) {
 	return false, nil
 }
 
-// Expires is the token's end; the zero time for one without.
+// Expires returns the token's expiry time, or zero if it has none.
 func (t *token) Expires() time.Time { return t.expires }
 
-// Renew takes the client's next token.
+// Renew verifies a replacement token, which must be for the same user.
 func (t *token) Renew(ctx context.Context, secret string) (auth.Rights, error) {
 	next, err := t.b.token(ctx, secret)
 	if err != nil {

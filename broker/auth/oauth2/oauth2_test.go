@@ -27,7 +27,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// provider is an identity provider of a test.
+// provider is a fake identity provider.
 type provider struct {
 	keys    map[string]crypto.Signer
 	fetches atomic.Int64
@@ -50,7 +50,7 @@ func newProvider(t *testing.T) *provider {
 	return &provider{keys: map[string]crypto.Signer{"rsa": r, "ec": e, "ed": d}}
 }
 
-// RoundTrip answers without a network.
+// RoundTrip serves requests in memory.
 func (p *provider) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	if r.URL.Path == "/realm/"+discoveryPath {
@@ -84,7 +84,7 @@ func (p *provider) config() Config {
 	return Config{Servers: []Server{{ID: "warren"}}, Providers: map[string]Provider{"": {Issuer: "https://provider/realm", Client: &http.Client{Transport: p}}}}
 }
 
-// sign makes a token of default claims and others, which may take some away with nil.
+// sign returns a token with default claims, overridden by change. A nil value removes a claim.
 func (p *provider) sign(t *testing.T, method jwt.SigningMethod, id string, key any, change jwt.MapClaims) string {
 	t.Helper()
 	claims := jwt.MapClaims{
@@ -257,7 +257,7 @@ func TestB11AliasesAndVariables(t *testing.T) {
 	}
 }
 
-// A token is for the broker's name that its audience has; only that one's provider may have signed it.
+// The audience selects the resource server, and only that server's provider may sign the token.
 func TestB11EachNameOfTheBrokerHasItsProvider(t *testing.T) {
 	here, there := newProvider(t), newProvider(t)
 	b := backend(t, Config{
@@ -315,7 +315,7 @@ func TestB11TokensMayHaveNoEndWhereNobodyWantsOne(t *testing.T) {
 	}
 }
 
-// What RabbitMQ makes scopes of rich authorization requests.
+// Rich authorization requests map to the same scopes as in RabbitMQ.
 func TestB11RichAuthorizationRequests(t *testing.T) {
 	p := newProvider(t)
 	cfg := p.config()
@@ -391,7 +391,7 @@ func TestMetadataAreWhereTheProviderHasThem(t *testing.T) {
 	}
 }
 
-// Clients with keys that nobody knows cost the provider little, and a rotated key is found at once.
+// Tokens with unknown keys cause few fetches, yet a rotated key is found immediately.
 func TestB11KeysAreLookedForNowAndThen(t *testing.T) {
 	p := newProvider(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -423,7 +423,7 @@ func TestB11KeysAreLookedForNowAndThen(t *testing.T) {
 	})
 }
 
-// A token that has been good lately is not checked again, but for no longer than it is good itself.
+// A verified token is cached, but not beyond its expiry time.
 func TestB11ATokenIsCheckedNowAndThen(t *testing.T) {
 	p := newProvider(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -439,7 +439,7 @@ func TestB11ATokenIsCheckedNowAndThen(t *testing.T) {
 		}
 		check("at first", true, true)
 		check("with the keys that were fetched for it", true, true)
-		b.servers["warren"].signer.Algorithms = nil // nothing that is checked is good any more
+		b.servers["warren"].signer.Algorithms = nil // from now on, only cached tokens pass
 		check("at once", true, true)
 		time.Sleep(5 * time.Second)
 		check("after the end of one", true, false)
@@ -456,8 +456,7 @@ func TestB11ATokenIsCheckedNowAndThen(t *testing.T) {
 	})
 }
 
-// Rights end with their token, unless the next one of the same user comes before; keys
-// change without a restart.
+// Permissions expire with the token unless the same user renews it in time. Key rotation needs no restart.
 func TestB19TokensAreRenewed(t *testing.T) {
 	p := newProvider(t)
 	synctest.Test(t, func(t *testing.T) {

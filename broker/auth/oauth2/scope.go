@@ -9,8 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/pattern"
 )
 
-// scope is a right that a token grants: "read:vhost/name" or "read:vhost/name/routing-key",
-// each part something that names match.
+// scope is one permission in a token: "read:vhost/name" or "read:vhost/name/routing-key". Each part is a pattern.
 type scope struct {
 	access           auth.Access
 	vhost, name, key matcher
@@ -19,7 +18,7 @@ type scope struct {
 
 type matcher interface{ match(subject string) bool }
 
-// syntax is how the parts of scopes are written, and values in them so that they mean themselves.
+// syntax defines how the patterns in a scope are parsed, and how literal values are escaped in them.
 type syntax struct {
 	parse   func(text string) (matcher, bool)
 	literal func(value string) string
@@ -30,7 +29,7 @@ var (
 	expressions = &syntax{parseExpression, auth.QuoteExpression} // which also escapes the slash that would end a part
 )
 
-// scope reads one whose prefix is off. Others than these three kinds grant nothing.
+// scope parses a scope without its prefix. Only configure, write and read scopes are valid.
 func (y *syntax) scope(text string) (s scope, ok bool) {
 	access, resource, _ := strings.Cut(text, ":")
 	s.access = auth.Access(access)
@@ -51,11 +50,10 @@ func (y *syntax) scope(text string) (s scope, ok bool) {
 	return s, true
 }
 
-// vhostVariable stands in a scope for the vhost that a client wants something of.
+// vhostVariable is the placeholder in a scope for the vhost being accessed.
 const vhostVariable = "{vhost}"
 
-// expand puts in the values of variables, but for the vhost. One without a value is its name, as
-// in RabbitMQ.
+// expand expands all variables except {vhost}. As in RabbitMQ, an undefined variable expands to its name.
 func (y *syntax) expand(text string, value func(name string) (string, bool)) string {
 	var out strings.Builder
 	for {
@@ -77,14 +75,14 @@ func (y *syntax) expand(text string, value func(name string) (string, bool)) str
 	}
 }
 
-// expression is one of Perl's, for all of a name.
+// expression is a Perl regular expression that must match the whole name.
 type expression struct{ *pattern.Pattern }
 
 func (e expression) match(subject string) bool { return e.Match(subject) }
 
 const expressionMax = 2048 // bytes
 
-// never are what RabbitMQ wants in no expression of a token: what changes its meaning as it goes.
+// never lists the constructs that RabbitMQ forbids in a token's regular expressions, such as inline modifiers.
 var never = []string{"(?i", "(?I", "(?m", "(?M", "(?s", "(?S", "(?x", "(?X", "(?J", "(?U", "(?n", "(?-", "(?C", "(?#", "(*"}
 
 func parseExpression(text string) (matcher, bool) {
@@ -95,10 +93,10 @@ func parseExpression(text string) (matcher, bool) {
 	return expression{p}, err == nil
 }
 
-// wildcard is what stands between asterisks.
+// wildcard is a pattern, split at its asterisks.
 type wildcard []string
 
-// parsePattern reads one whose other characters may be escaped as in a URL.
+// parsePattern parses a wildcard pattern whose literal parts may be URL-encoded.
 func parsePattern(text string) (p wildcard, ok bool) {
 	p = strings.Split(text, "*")
 	for i, part := range p {
@@ -111,7 +109,7 @@ func parsePattern(text string) (p wildcard, ok bool) {
 	return p, true
 }
 
-// match takes time in proportion to the subject, whatever the pattern.
+// match runs in time linear in the length of subject, for any pattern.
 func (p wildcard) match(subject string) bool {
 	last := len(p) - 1
 	rest, ok := strings.CutPrefix(subject, p[0])

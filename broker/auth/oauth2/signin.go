@@ -14,30 +14,30 @@ import (
 	"time"
 )
 
-// SignInConfig says where people log in with a browser, and as what the page is known there.
+// SignInConfig configures browser login to the management UI through an identity provider.
 type SignInConfig struct {
-	Server, Label          string // the ID of what their tokens are for, and how people call it; "": the same
-	ClientID, ClientSecret string // as the provider knows the page; many want no secret
-	Scopes                 string // that are asked for, with spaces between them
-	Provider               string // address whose metadata say where people log in, unless
-	MetadataURL            string // is where they are
+	Server, Label          string // resource server ID and display name, which defaults to the ID
+	ClientID, ClientSecret string // the UI's client credentials; many providers need no secret
+	Scopes                 string // space-separated scopes to request
+	Provider               string // issuer URL for metadata discovery
+	MetadataURL            string // overrides the discovery URL derived from Provider
 
-	// What the provider wants to hear besides.
+	// Additional parameters for the authorization and token requests.
 	AuthorizationParams, TokenParams map[string]string
-	Client                           *http.Client // http.DefaultClient
+	Client                           *http.Client // default http.DefaultClient
 }
 
-// SignIn lets people get a token with a browser: they log in at the identity provider, which sends
-// them back with a code, and that is good for a token (RFC 6749, 4.1, with the proof of RFC 7636).
+// SignIn implements the authorization code flow (RFC 6749, section 4.1) with PKCE (RFC 7636). The user logs in at the
+// identity provider, which redirects back with a code that is exchanged for a token.
 type SignIn struct {
 	SignInConfig
 
 	mu    sync.Mutex
 	known metadata
-	since time.Time // when that was asked for
+	since time.Time // when the metadata was fetched
 }
 
-// NewSignIn returns a SignIn. The provider is asked when the first browser comes.
+// NewSignIn returns a SignIn. The provider's metadata is fetched on first use.
 func NewSignIn(cfg SignInConfig) *SignIn {
 	if cfg.Client == nil {
 		cfg.Client = http.DefaultClient
@@ -48,14 +48,14 @@ func NewSignIn(cfg SignInConfig) *SignIn {
 	return &SignIn{SignInConfig: cfg}
 }
 
-// metadata are what a provider says of itself (OpenID Connect Discovery).
+// metadata is a provider's OpenID Connect Discovery document.
 type metadata struct {
 	Authorization string `json:"authorization_endpoint"`
 	Token         string `json:"token_endpoint"`
 	Keys          string `json:"jwks_uri"`
 }
 
-// provider asks for the metadata, unless it did so a short while ago.
+// provider returns the provider's metadata, which is cached for keysAge.
 func (s *SignIn) provider(ctx context.Context) (metadata, error) {
 	s.mu.Lock()
 	known, since := s.known, s.since
@@ -75,8 +75,8 @@ func (s *SignIn) provider(ctx context.Context) (metadata, error) {
 	return known, nil
 }
 
-// Address is where a browser goes to log in. It comes back to redirect with state and a code, for who
-// knows what challenge was made of.
+// Address returns the provider's login URL. The browser is sent back to redirect with state and a code, which can be
+// redeemed only with the verifier for challenge.
 func (s *SignIn) Address(ctx context.Context, redirect, state, challenge string) (string, error) {
 	p, err := s.provider(ctx)
 	if err != nil {
@@ -102,7 +102,7 @@ func set(q url.Values, params map[string]string) {
 	}
 }
 
-// Token is what a code is good for, and for how long: 0 where the provider does not say.
+// Token exchanges a code for a token and its lifetime. The lifetime is 0 if the provider omits it.
 func (s *SignIn) Token(ctx context.Context, code, verifier, redirect string) (token string, lasts time.Duration, err error) {
 	p, err := s.provider(ctx)
 	if err != nil {

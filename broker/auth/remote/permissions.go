@@ -14,8 +14,8 @@ type permissions struct {
 	b        *Backend
 	user, ip string
 	clientID string   // of an MQTT client
-	own      []string // tags that the service gave it
-	tags     string   // all that it has, as the service is told them
+	own      []string // tags that the service assigned
+	tags     string   // all of the user's tags, as sent to the service
 }
 
 func (r *permissions) Tags() []string { return r.own }
@@ -49,7 +49,7 @@ func (r *permissions) may(address string, params url.Values) (bool, error) {
 	if r.clientID != "" {
 		params.Set("client_id", r.clientID)
 	}
-	response, err := r.b.query(context.Background(), address, params) // which ends it in time
+	response, err := r.b.query(context.Background(), address, params) // query applies the timeout
 	if err != nil {
 		return false, err
 	}

@@ -22,26 +22,26 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// Config says where the service is. Each question has its address.
+// Config configures the HTTP authentication service, with one URL for each kind of check.
 type Config struct {
 	User, VHost, Resource, Topic string
-	Post                         bool          // the questions are bodies, not parts of addresses
-	Timeout                      time.Duration // for each answer; 0: 15 s
-	// Disclose tells clients why the service refuses them something.
+	Post                         bool          // send parameters in a POST body instead of the query string
+	Timeout                      time.Duration // per request; default 15 s
+	// Disclose forwards the service's reason for a denial to the client.
 	Disclose bool
-	Client   *http.Client // http.DefaultClient
-	Logger   *slog.Logger // slog.Default()
+	Client   *http.Client // default http.DefaultClient
+	Logger   *slog.Logger // default slog.Default()
 }
 
 const (
 	defaultTimeout   = 15 * time.Second
 	maxResponseBytes = 64 << 10 // limit for a response body
-	// grantTime is how long an answer counts for a client that is logged in: its publishes do
-	// not each ask anew. RabbitMQ's channels remember theirs for as long as they live.
+	// grantTime is how long a client's permission checks are cached, to avoid a request for every publish. RabbitMQ
+	// caches them for the lifetime of the channel.
 	grantTime = 30 * time.Second
 )
 
-// Validate says what is missing.
+// Validate reports missing or invalid URLs.
 func (c Config) Validate() error {
 	for what, address := range map[string]string{"users": c.User, "virtual hosts": c.VHost, "resources": c.Resource, "topics": c.Topic} {
 		u, err := url.Parse(address)
@@ -52,7 +52,7 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// Backend knows what the service says.
+// Backend delegates authentication and authorization to an HTTP service.
 type Backend struct{ cfg Config }
 
 // New returns a Backend.
@@ -72,10 +72,10 @@ func New(cfg Config) (*Backend, error) {
 	return &Backend{cfg}, nil
 }
 
-// Name is RabbitMQ's.
+// Name returns RabbitMQ's name for the backend.
 func (b *Backend) Name() string { return "rabbit_auth_backend_http" }
 
-// Authenticate asks for the user with its password.
+// Authenticate sends the user name and password to the service.
 func (b *Backend) Authenticate(ctx context.Context, c auth.Credentials) (auth.Account, error) {
 	q := url.Values{"username": {c.User}}
 	if !c.Proven {
@@ -101,7 +101,7 @@ func (b *Backend) Authenticate(ctx context.Context, c auth.Credentials) (auth.Ac
 	return auth.Account{}, b.failed(b.cfg.User, fmt.Errorf("unexpected response %.100q; expected allow or deny", answer))
 }
 
-// Authorize asks for the user, too. Its tags are those that the other backend knows.
+// Authorize also checks the user with the service, but uses the tags from the authentication backend.
 func (b *Backend) Authorize(ctx context.Context, c auth.Credentials) (auth.Account, error) {
 	account, err := b.Authenticate(ctx, c)
 	if err == nil {
@@ -120,7 +120,7 @@ func (b *Backend) query(ctx context.Context, address string, params url.Values) 
 	defer cancel()
 	answer, err := b.exchange(ctx, address, params.Encode())
 	if told, is := errors.AsType[*url.Error](err); is {
-		err = told.Err // the address that it names may hold a password
+		err = told.Err // the URL in the error may contain a password
 	}
 	if err != nil {
 		return "", b.failed(address, err)
@@ -144,7 +144,7 @@ func (b *Backend) exchange(ctx context.Context, address, question string) ([]byt
 	}
 	if b.cfg.Post {
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-		r.Header["Idempotency-Key"] = []string{} // not sent: it may be asked again where the connection had ended
+		r.Header["Idempotency-Key"] = []string{} // not sent, but lets net/http retry on a closed connection
 	}
 	resp, err := b.cfg.Client.Do(r)
 	if err != nil {
@@ -161,13 +161,13 @@ func (b *Backend) exchange(ctx context.Context, address, question string) ([]byt
 	return answer, err
 }
 
-// failed is for an answer that did not come or is none: operators have to know.
+// failed logs a missing or invalid response and wraps err in ErrUnavailable.
 func (b *Backend) failed(address string, err error) error {
 	b.cfg.Logger.Error("HTTP auth backend request failed; access refused", "address", shown(address), "error", err)
 	return fmt.Errorf("%w: %w", auth.ErrUnavailable, err)
 }
 
-// shown is an address without the password that may be in it.
+// shown returns a URL with its password redacted.
 func shown(address string) string {
 	u, err := url.Parse(address)
 	if err != nil {

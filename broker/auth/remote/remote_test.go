@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// service answers without a network, and keeps what it was asked.
+// service is an in-memory authentication service that records its requests.
 type service struct {
 	answers map[string]string // by path
 	asked   []string
@@ -101,7 +101,7 @@ func TestB12WhatTheServiceIsAsked(t *testing.T) {
 
 func TestB12WhatRefuses(t *testing.T) {
 	for _, tt := range []struct {
-		name, answer string // "-": there is no such page
+		name, answer string // "-" means 404
 		unavailable  bool
 	}{
 		{"a refusal", "deny", false},
@@ -150,7 +150,7 @@ func TestB12RefusalsOfRights(t *testing.T) {
 		if told, is := errors.AsType[*auth.Refusal](err); ok || is != disclose || (is && told.Text != "it is full") {
 			t.Errorf("disclosed: %t: %v, %v", disclose, ok, err)
 		}
-		for range 2 { // what failed is not remembered
+		for range 2 { // failures are not cached
 			asked := len(s.asked)
 			if ok, err := account.Rights.May(auth.Read, auth.Resource{VHost: "/", Name: "q"}); ok || !errors.Is(err, auth.ErrUnavailable) || len(s.asked) != asked+1 {
 				t.Errorf("%v, %v, asked %d times", ok, err, len(s.asked)-asked)

@@ -25,22 +25,22 @@ type Broker struct {
 	*auth.Checker
 	Routes *routing.Table
 
-	// OnPublish and OnApply come first, when set: their error is the answer.
+	// OnPublish and OnApply, if set, run before the operation and can fail it by returning an error.
 	OnPublish func(ctx context.Context, m *queue.Message) error
 	OnApply   func(ctx context.Context, c topology.Command) error
-	// OnSettled, when set, is what a channel waits for that waits for its answers.
+	// OnSettled, if set, runs when a channel waits for its settlements to complete.
 	OnSettled func(ctx context.Context) error
-	// Tags of user guest, and the topic permission that it has everywhere.
+	// Tags are the guest user's tags, and Topic is its topic permission for every exchange.
 	Tags  []string
 	Topic *auth.TopicPermission
-	// Permission of user guest, until Allow; by default everything is allowed.
+	// Permission is the guest user's initial permission; see Allow. The default allows everything.
 	Permission auth.Permission
 	access     sync.Mutex // guards Permission once the broker runs
 
 	mu       sync.Mutex
 	topology *topology.Topology
-	behind   *topology.Topology // what View shows of it, since Lag; nil: all
-	unrouted []topology.Change  // since Lag
+	behind   *topology.Topology // the stale copy that View shows after Lag, or nil
+	unrouted []topology.Change  // changes withheld from Routes since Lag
 	lazy     bool               // unused queues stay until they are deleted
 	queues   map[queue.ID]*mailbox
 	events   []func()
@@ -95,7 +95,7 @@ func (b *Broker) SetLevel(n uint64) {
 	b.Routes.Apply(b.topology.SetLevel(n))
 }
 
-// Allow changes what user guest may do.
+// Allow changes the guest user's permissions.
 func (b *Broker) Allow(configure, write, read string) {
 	b.access.Lock()
 	defer b.access.Unlock()
@@ -162,7 +162,7 @@ func (b *Broker) run(ctx context.Context) {
 	}
 }
 
-// later runs f after all that was given before. The mutex is held.
+// later queues f to run after all earlier events. The caller must hold the mutex.
 func (b *Broker) later(f func()) {
 	b.events = append(b.events, f)
 	select {
@@ -171,7 +171,7 @@ func (b *Broker) later(f func()) {
 	}
 }
 
-// View shows the definitions.
+// View calls f with the definitions.
 func (b *Broker) View(f func(*topology.Topology)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -182,7 +182,7 @@ func (b *Broker) View(f func(*topology.Topology)) {
 	f(b.topology)
 }
 
-// Lag lets View and Routes show what there is now until somebody calls Current.
+// Lag freezes View and Routes at the present state until Current is called.
 func (b *Broker) Lag(tb testing.TB) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -192,7 +192,7 @@ func (b *Broker) Lag(tb testing.TB) {
 	}
 }
 
-// Current ends what Lag began.
+// Current brings View and Routes up to date after Lag.
 func (b *Broker) Current(context.Context) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -202,7 +202,7 @@ func (b *Broker) Current(context.Context) error {
 	return nil
 }
 
-// KeepUnused leaves it to Delete to delete auto-delete queues.
+// KeepUnused disables the automatic deletion of auto-delete queues.
 func (b *Broker) KeepUnused() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -277,14 +277,14 @@ func (b *Broker) confirm(r confirm.Receipt, err error) {
 	b.later(func() { r.Confirms.Confirmed([]uint64{r.Tag}, err) })
 }
 
-// HoldConfirms keeps confirms back until they are released.
+// HoldConfirms withholds confirms until ReleaseConfirms is called.
 func (b *Broker) HoldConfirms() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.hold = true
 }
 
-// ReleaseConfirms confirms the publishes with these tags, with an error as refused.
+// ReleaseConfirms confirms the publishes with these tags, or rejects them if err is not nil.
 func (b *Broker) ReleaseConfirms(err error, tags ...uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -297,7 +297,7 @@ func (b *Broker) ReleaseConfirms(err error, tags ...uint64) {
 	}
 }
 
-// Refuse lets all publishes be refused with err, nil for none.
+// Refuse makes all publishes fail with err. nil restores normal behavior.
 func (b *Broker) Refuse(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

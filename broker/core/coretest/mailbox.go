@@ -16,18 +16,18 @@ type mailbox struct {
 	b     *Broker
 	def   *topology.Queue
 	next  uint64
-	ready []leader.Delivery // by number
+	ready []leader.Delivery // in sequence order
 	subs  []*sub
 	used  bool // had a consumer
 
 	skipped int
 }
 
-// sub is a consumer, or the holder of what one basic.get took.
+// sub is a consumer, or the owner of a message fetched with basic.get.
 type sub struct {
 	q        *mailbox
 	consumer leader.Consumer
-	sink     core.Deliveries // nil: of basic.get
+	sink     core.Deliveries // nil for basic.get
 	messages int
 	bytes    int64
 	held     map[uint64]leader.Delivery
@@ -41,7 +41,7 @@ func (q *mailbox) add(m queue.Message) {
 	q.dispatch()
 }
 
-// dispatch hands out what is ready, to the consumers of the highest priority in turn.
+// dispatch delivers ready messages round-robin to the consumers with the highest priority.
 func (q *mailbox) dispatch() {
 	defer q.finishDrains()
 	for len(q.ready) > 0 {
@@ -220,7 +220,7 @@ func (b *Broker) Failures(vhost, name string) (n uint32) {
 	return n
 }
 
-// Held counts what consumers hold of a queue.
+// Held counts a queue's unacknowledged messages.
 func (b *Broker) Held(vhost, name string) (n int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -234,7 +234,7 @@ func (b *Broker) Held(vhost, name string) (n int) {
 	return n
 }
 
-// handle is a channel's hold on a sub.
+// handle implements core.Subscription for a sub.
 type handle struct {
 	b *Broker
 	s *sub
@@ -304,7 +304,7 @@ func (h handle) Cancel(ctx context.Context) error {
 	}
 }
 
-// Active: a Broker knows no single active consumers.
+// Active reports whether the consumer is still subscribed. Broker does not implement single active consumer.
 func (h handle) Active() bool {
 	h.b.mu.Lock()
 	defer h.b.mu.Unlock()
@@ -324,5 +324,5 @@ func (h handle) Release(held leader.Answer) {
 	s.q.dispatch()
 }
 
-// Released: a Broker hears of Release at once.
+// Released returns immediately, because Release is synchronous in Broker.
 func (h handle) Released(context.Context) error { return nil }

@@ -16,7 +16,7 @@ func TestListFollowsModel(t *testing.T) {
 	for step := range 200_000 {
 		switch op := rng.IntN(10); {
 		case op < 6 && len(model) < 3000:
-			tag += 1 + uint64(rng.IntN(3)) // tags of consumers without acknowledgement are missing
+			tag += 1 + uint64(rng.IntN(3)) // no-ack deliveries leave gaps in the tags
 			u.Add(tag, tag*10, h, 0)
 			model = append(model, tag)
 		case op < 9:
@@ -46,7 +46,7 @@ func TestListFollowsModel(t *testing.T) {
 	}
 }
 
-// A prefetch that is always used up costs no memory for each delivery.
+// Deliveries do not allocate while the prefetch window stays full.
 func TestListSteadyStateAllocatesNothing(t *testing.T) {
 	var u List[int]
 	h := new(int)

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// alarms are on where reasons says so.
+// alarms is a fake source of resource alarms, set per queue.
 type alarms struct {
 	mu      sync.Mutex
 	reasons map[queue.ID]string
@@ -44,7 +44,7 @@ func (a *alarms) set(b *coretest.Broker, queue, reason string) {
 	a.changed = make(chan struct{})
 }
 
-// withAlarms is bubble with queues "short" and "roomy".
+// withAlarms runs f in a bubble with fake alarms and the queues "short" and "roomy".
 func withAlarms(t *testing.T, f func(t *testing.T, a *alarms, b *coretest.Broker, l *core.Broker, c *amqptest.Client)) {
 	var a *alarms
 	bubble(t, func(t *testing.T, b *coretest.Broker, l *core.Broker, c *amqptest.Client) {
@@ -57,8 +57,8 @@ func withAlarms(t *testing.T, f func(t *testing.T, a *alarms, b *coretest.Broker
 	})
 }
 
-// B18, Q5, L1: a publisher whose target is short is told so once and waits; others
-// are not concerned; it is told when there is room again, and each time anew.
+// A publisher whose target queue has an alarm gets one connection.blocked, then connection.unblocked when the alarm
+// clears. This repeats for each alarm, and other publishers are unaffected (compatibility rows B18, Q5, L1).
 func TestB18Blocked(t *testing.T) {
 	withAlarms(t, func(t *testing.T, a *alarms, b *coretest.Broker, l *core.Broker, c *amqptest.Client) {
 		for _, reason := range []string{"low on memory", "low on disk & memory"} {
@@ -73,7 +73,7 @@ func TestB18Blocked(t *testing.T) {
 				t.Errorf("listed as %+v", infos)
 			}
 			time.Sleep(time.Hour)
-			a.set(b, "roomy", "") // a change that changes nothing
+			a.set(b, "roomy", "") // a notification without a real change
 			synctest.Wait()
 			a.set(b, "short", "")
 			amqptest.Expect[*wire.ConnectionUnblocked](c, 0)
@@ -88,7 +88,7 @@ func TestB18Blocked(t *testing.T) {
 	})
 }
 
-// B18: who only consumes is not concerned, and deliveries go on to one that is blocked.
+// Alarms do not affect consumers, even on a blocked connection (compatibility row B18).
 func TestB18ConsumersGoOn(t *testing.T) {
 	withAlarms(t, func(t *testing.T, a *alarms, b *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		c.Consume(1, &wire.BasicConsume{Queue: "roomy"})
@@ -104,8 +104,8 @@ func TestB18ConsumersGoOn(t *testing.T) {
 	})
 }
 
-// B18: a client without the capability is not told, and waits all the same. A
-// blocked connection hears an operator's close and the end of its socket.
+// A client without the connection.blocked capability is blocked silently. A blocked connection still reacts when an
+// operator closes it or its socket closes (compatibility row B18).
 func TestB18BlockedConnectionsEnd(t *testing.T) {
 	withAlarms(t, func(t *testing.T, a *alarms, b *coretest.Broker, l *core.Broker, c *amqptest.Client) {
 		a.set(b, "short", "low on disk")
@@ -134,7 +134,7 @@ func TestB18BlockedConnectionsEnd(t *testing.T) {
 		a.set(b, "short", "low on disk")
 		go fill(c, 1, "short", 0, 1)
 		reading := make(chan struct{})
-		go func() { // takes heartbeats for a while, sends none
+		go func() { // reads heartbeats for a while, but sends none
 			defer close(reading)
 			for range 10 {
 				c.Conn.SetReadDeadline(time.Time{})

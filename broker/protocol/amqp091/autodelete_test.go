@@ -7,8 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// An auto-delete queue is gone when the client hears of the end of its last consumer,
-// however that ends.
+// An auto-delete queue is deleted before the broker confirms the end of its last consumer, however the consumer ends.
 func TestAutoDeleteComesBeforeTheAnswer(t *testing.T) {
 	for name, end := range map[string]func(c *amqptest.Client, tag string){
 		"cancel": func(c *amqptest.Client, tag string) {

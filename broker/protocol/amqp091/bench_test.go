@@ -18,7 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// sinkhole takes publishes and forgets them. Every confirmEvery it confirms.
+// sinkhole discards publishes and confirms them in batches of confirmEvery.
 type sinkhole struct {
 	*coretest.Broker
 	left atomic.Int64
@@ -84,7 +84,7 @@ func BenchmarkPublish12B(b *testing.B)         { benchmarkPublish(b, 12, false) 
 func BenchmarkPublish1KiB(b *testing.B)        { benchmarkPublish(b, 1024, false) }
 func BenchmarkPublish1KiBConfirm(b *testing.B) { benchmarkPublish(b, 1024, true) }
 
-// fountain delivers one message again and again, as far as its credit goes.
+// fountain delivers the same message repeatedly while it has credit.
 type fountain struct {
 	*coretest.Broker
 	list []leader.Delivery
@@ -172,7 +172,7 @@ func benchmarkDeliver(b *testing.B, size int, prefetch uint16) {
 	b.SetBytes(int64(size))
 }
 
-// drain reads b.N deliveries, and answers when half of the prefetch has come.
+// drain reads b.N deliveries and acknowledges after every half prefetch window.
 func drain(b *testing.B, nc net.Conn, size int, prefetch uint16) {
 	one := len(wire.AppendContent(wire.AppendDeliver(nil, 1, "ctag1", 1, false, "", "q"), 1, 131072, wire.ClassBasic, []byte{0x10, 0, 2}, make([]byte, size)))
 	buf := make([]byte, 256<<10)

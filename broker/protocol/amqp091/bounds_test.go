@@ -35,8 +35,7 @@ func bubble(t *testing.T, f func(t *testing.T, b *coretest.Broker, l *core.Broke
 	})
 }
 
-// A consumer that stops reading is dropped after the write timeout, and what it
-// was sent goes to others.
+// A consumer that stops reading is disconnected after the write timeout, and its messages are requeued.
 func TestSlowReaderIsDropped(t *testing.T) {
 	bubble(t, func(t *testing.T, b *coretest.Broker, l *core.Broker, c *amqptest.Client) {
 		c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -54,7 +53,7 @@ func TestSlowReaderIsDropped(t *testing.T) {
 	})
 }
 
-// A client that asks and does not read is not read from: its answers are bounded.
+// The broker stops reading from a client that does not read its responses.
 func TestUnreadAnswersAreBounded(t *testing.T) {
 	bubble(t, func(t *testing.T, _ *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		c.Conn.SetDeadline(time.Time{})
@@ -84,7 +83,7 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 	})
 }
 
-// B24: the exclusive queues of a connection that ends without a majority go later.
+// If a connection ends while there is no quorum, its exclusive queues are deleted later (compatibility row B24).
 func TestB24OrphansAreBuried(t *testing.T) {
 	bubble(t, func(t *testing.T, b *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		var down atomic.Bool
@@ -113,8 +112,8 @@ func TestB24OrphansAreBuried(t *testing.T) {
 	})
 }
 
-// A6: a client that does not answer connection.close is dropped after 30 s, and
-// holds nothing meanwhile.
+// A client that ignores connection.close is disconnected after 30 s. Its messages are requeued immediately
+// (compatibility row A6).
 func TestA6CloseTimeout(t *testing.T) {
 	bubble(t, func(t *testing.T, b *coretest.Broker, l *core.Broker, c *amqptest.Client) {
 		c.Declare(1, &wire.QueueDeclare{Queue: "q"})

@@ -14,7 +14,7 @@ import (
 func TestChangesAreTold(t *testing.T) {
 	var told []string
 	_, c := open(t, func(cfg *amqptest.Config) {
-		cfg.Changed = func(i *core.Info, c topology.Change) { // before the client is answered
+		cfg.Changed = func(i *core.Info, c topology.Change) { // called before the response is sent
 			name := ""
 			switch {
 			case c.Binding != nil:
@@ -27,7 +27,7 @@ func TestChangesAreTold(t *testing.T) {
 			told = append(told, fmt.Sprint(i.User, " ", c.Kind, " ", name))
 		}
 	})
-	for range 2 { // the second time all is there
+	for range 2 { // the second pass changes nothing
 		c.Declare(1, &wire.QueueDeclare{Queue: "q", Durable: true})
 		c.Declare(1, &wire.QueueDeclare{Queue: "transient"})
 		c.Declare(1, &wire.QueueDeclare{Queue: "mine", Durable: true, Exclusive: true})
@@ -40,12 +40,12 @@ func TestChangesAreTold(t *testing.T) {
 			amqptest.Expect[*wire.QueueBindOk](c, 1)
 		}
 	}
-	own := c.Declare(1, &wire.QueueDeclare{Exclusive: true}).Queue // is nobody else's business
+	own := c.Declare(1, &wire.QueueDeclare{Exclusive: true}).Queue // exclusive queues are not reported
 	c.Send(1, &wire.QueueBind{Queue: own, Exchange: "x"})
 	amqptest.Expect[*wire.QueueBindOk](c, 1)
 	c.Send(1, &wire.QueueDelete{Queue: own})
 	amqptest.Expect[*wire.QueueDeleteOk](c, 1)
-	for range 2 { // and now it is gone
+	for range 2 { // the second pass has nothing to delete
 		c.Send(1, &wire.QueueUnbind{Queue: "q", Exchange: "x"})
 		amqptest.Expect[*wire.QueueUnbindOk](c, 1)
 		for _, queue := range []string{"q", "transient", "mine"} {

@@ -85,7 +85,7 @@ func (ch *channel) frame(ctx context.Context, f wire.Frame) error {
 			return err
 		}
 		if err := ch.settle(m.DeliveryTag, m.Multiple, leader.Ack); err != nil {
-			return causedBy(new(wire.BasicAck), err) // not m, which would move to the heap
+			return causedBy(new(wire.BasicAck), err) // passing m would make it escape to the heap
 		}
 		return nil
 	}

@@ -13,19 +13,19 @@ import (
 // Config holds the settings of the protocol. Zero values are replaced by the defaults in the comments.
 type Config struct {
 	// The server properties in connection.start. Clients check Product and Version.
-	Product     string // "RabbitMQ"
-	Version     string // "4.2.0"
-	Platform    string // "Go"
-	Information string // "Warren"
+	Product     string // default "RabbitMQ"
+	Version     string // default "4.2.0"
+	Platform    string // default "Go"
+	Information string // default "Warren"
 	ClusterName string // until an operator names the cluster: "warren"
 
-	ChannelMax      uint16        // 2047
-	FrameMax        uint32        // 131072
+	ChannelMax      uint16        // default 2047
+	FrameMax        uint32        // default 131072
 	InitialFrameMax uint32        // before connection.tune: 8192
 	Heartbeat       time.Duration // proposed to clients: 60 s; negative: none
 	Prefetch        int           // of a channel whose client has not set one; 0: no limit
 
-	CloseTimeout    time.Duration // for a client's connection.close-ok: 30 s
+	CloseTimeout    time.Duration // how long to wait for connection.close-ok; default 30 s
 	ShutdownTimeout time.Duration // the same when the node stops: 5 s
 }
 

@@ -9,8 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// answers reads frames as a client does that puts answers in order: a multiple
-// answer counts for all tags that are open.
+// answers records confirms as a client would: with multiple set, a confirm covers all outstanding tags up to its own.
 func answers(t *testing.T, got map[uint64]bool, b []byte) (frames int) {
 	t.Helper()
 	r := wire.NewReader(bytes.NewReader(b), 4096)
@@ -53,7 +52,8 @@ func answers(t *testing.T, got map[uint64]bool, b []byte) (frames int) {
 	}
 }
 
-// I1: every tag is answered once and with the truth, in whatever order outcomes come.
+// Every tag is confirmed exactly once with the correct outcome, in whatever order the outcomes arrive (compatibility
+// row I1).
 func TestI1ConfirmWindow(t *testing.T) {
 	for seed := range uint64(300) {
 		rng := rand.New(rand.NewPCG(seed, 0))
@@ -96,7 +96,7 @@ func TestI1ConfirmWindow(t *testing.T) {
 	}
 }
 
-// I1: confirms that follow each other go out as one.
+// Consecutive confirms are sent as one frame (compatibility row I1).
 func TestI1ConfirmsAreCoalesced(t *testing.T) {
 	w := confirmWindow{next: 1}
 	frames := w.append(nil, 1, &outcomes{acks: []span{{First: 5, Last: 9}, {First: 1, Last: 4}}})

@@ -33,10 +33,11 @@ func expectDeliveries(t *testing.T, c *amqptest.Client, channel uint16, from, to
 	return tag
 }
 
-// nothing makes sure that no delivery is under way.
+// nothing checks that no delivery is in flight.
 func nothing(c *amqptest.Client, channel uint16, queue string) { c.Counts(channel, queue) }
 
-// H14, H15: a consumer gets no more than its prefetch; each answer lets one more through.
+// A consumer gets at most its prefetch count, and each acknowledgement allows one more delivery (compatibility rows
+// H14, H15).
 func TestH14Prefetch(t *testing.T) {
 	b, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -49,7 +50,7 @@ func TestH14Prefetch(t *testing.T) {
 	c.Send(1, &wire.BasicAck{DeliveryTag: tag - 1})
 	expectDeliveries(t, c, 1, 3, 4, false)
 	nothing(c, 1, "q")
-	c.Send(1, &wire.BasicAck{Multiple: true}) // H17: 0 is all
+	c.Send(1, &wire.BasicAck{Multiple: true}) // tag 0 acknowledges everything (compatibility row H17)
 	expectDeliveries(t, c, 1, 4, 7, false)
 	nothing(c, 1, "q")
 	if held := b.Held("/", "q"); held != 3 {
@@ -57,7 +58,7 @@ func TestH14Prefetch(t *testing.T) {
 	}
 }
 
-// Q3: with global=true all consumers of the channel share the prefetch.
+// With global=true all consumers of the channel share the prefetch (compatibility row Q3).
 func TestQ3GlobalPrefetch(t *testing.T) {
 	b, c := open(t)
 	c.Channel(2)
@@ -106,7 +107,7 @@ func TestQ3GlobalPrefetch(t *testing.T) {
 	}
 }
 
-// Q3: one consumer uses the whole of the shared prefetch, and a change counts at once.
+// A single consumer can use the whole global prefetch, and a change takes effect immediately (compatibility row Q3).
 func TestQ3GlobalPrefetchOfOneConsumer(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -125,8 +126,8 @@ func TestQ3GlobalPrefetchOfOneConsumer(t *testing.T) {
 	expectDeliveries(t, c, 1, 8, 50, false)
 }
 
-// Q3: consumers of one queue that share a prefetch get its messages in their order,
-// in turn, and none goes back; what was acknowledged early is used while the rest is held.
+// Consumers of one queue with a global prefetch receive messages in order, round-robin and without requeues. Credit
+// from an early acknowledgement is reused while other messages are unacknowledged (compatibility row Q3).
 func TestQ3GlobalPrefetchOfOneQueue(t *testing.T) {
 	b, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -155,7 +156,7 @@ func TestQ3GlobalPrefetchOfOneQueue(t *testing.T) {
 	}
 }
 
-// Q3: the credit of a consumer that goes is the others'.
+// When a consumer is canceled, the other consumers get its credit (compatibility row Q3).
 func TestQ3GlobalPrefetchIsInherited(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -169,7 +170,7 @@ func TestQ3GlobalPrefetchIsInherited(t *testing.T) {
 	expectDeliveries(t, c, 1, 0, 2, false)
 }
 
-// H18, H19: requeued messages come back in their places, flagged.
+// Requeued messages keep their positions and are marked redelivered (compatibility rows H18, H19).
 func TestH18NackRequeues(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -186,7 +187,7 @@ func TestH18NackRequeues(t *testing.T) {
 	expectDeliveries(t, c, 1, 1, 2, true)
 }
 
-// H20: recover gives back all that is unacknowledged.
+// basic.recover requeues all unacknowledged messages (compatibility row H20).
 func TestH20Recover(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -214,7 +215,7 @@ func TestH20Recover(t *testing.T) {
 	expectDeliveries(t, c, 1, 0, 2, true)
 }
 
-// H12: a consumer whose queue goes is told, if its client understands that.
+// When a queue is deleted, its consumers get basic.cancel if the client supports it (compatibility row H12).
 func TestH12ConsumerCancelNotification(t *testing.T) {
 	_, address := start(t)
 	for _, able := range []bool{true, false} {
@@ -240,7 +241,7 @@ func TestH12ConsumerCancelNotification(t *testing.T) {
 				}
 			}
 		}
-		c.Send(1, &wire.BasicCancel{ConsumerTag: tag}) // H13: unknown by now
+		c.Send(1, &wire.BasicCancel{ConsumerTag: tag}) // the tag is no longer known (compatibility row H13)
 		amqptest.Expect[*wire.BasicCancelOk](c, 1)
 	}
 }
@@ -280,7 +281,7 @@ func TestAChannelLetsGoOfConsumersThatTheBrokerHasEnded(t *testing.T) {
 	}
 }
 
-// failingCounts fails as often as there are errors.
+// failingCounts makes Counts fail once for each queued error.
 type failingCounts struct {
 	core.Queues
 	errs chan error
@@ -295,7 +296,7 @@ func (f failingCounts) Counts(ctx context.Context, q queue.ID) (uint64, int, err
 	}
 }
 
-// The queue's leader may have dropped it before this node hears that it is deleted.
+// The queue's leader may drop the queue before this node learns of the deletion.
 func TestDeclareOutlivesAQueueThatIsDyingAndThenGone(t *testing.T) {
 	errs := make(chan error, 2)
 	_, c := open(t, func(cfg *amqptest.Config) { cfg.Queues = failingCounts{cfg.Queues, errs} })
@@ -305,7 +306,7 @@ func TestDeclareOutlivesAQueueThatIsDyingAndThenGone(t *testing.T) {
 	c.Declare(1, &wire.QueueDeclare{Queue: "q", AutoDelete: true})
 }
 
-// H13: what a cancelled consumer holds stays with the channel.
+// A canceled consumer's unacknowledged messages stay with the channel (compatibility row H13).
 func TestH13Cancel(t *testing.T) {
 	b, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -328,7 +329,7 @@ func TestH13Cancel(t *testing.T) {
 	}
 }
 
-// C2: a paused channel gets nothing, and all of it in order afterwards.
+// A paused channel gets no deliveries, and gets them all in order after it resumes (compatibility row C2).
 func TestC2Flow(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -341,18 +342,18 @@ func TestC2Flow(t *testing.T) {
 	if ready, _ := c.Counts(1, "q"); ready != 5 {
 		t.Errorf("%d ready, want 5", ready)
 	}
-	c.Channel(2) // C2: the others have it
+	c.Channel(2) // other channels can get the messages (compatibility row C2)
 	c.Consume(2, &wire.BasicConsume{Queue: "q"})
 	expectDeliveries(t, c, 2, 0, 5, false)
 	c.Send(2, &wire.ChannelClose{})
 	amqptest.Expect[*wire.ChannelCloseOk](c, 2)
 	c.Declare(1, &wire.QueueDeclare{Queue: "r"})
-	c.Consume(1, &wire.BasicConsume{Queue: "r", NoAck: true}) // has no credit, either
+	c.Consume(1, &wire.BasicConsume{Queue: "r", NoAck: true}) // a no-ack consumer is paused too
 	fill(c, 1, "r", 5, 10)
 	if ready, _ := c.Counts(1, "r"); ready != 5 {
 		t.Errorf("%d ready, want 5", ready)
 	}
-	c.Send(1, &wire.ChannelFlow{Active: false}, &wire.ChannelFlow{Active: false}) // once more changes nothing
+	c.Send(1, &wire.ChannelFlow{Active: false}, &wire.ChannelFlow{Active: false}) // pausing twice is harmless
 	amqptest.Expect[*wire.ChannelFlowOk](c, 1)
 	amqptest.Expect[*wire.ChannelFlowOk](c, 1)
 	c.Send(1, &wire.QueuePurge{Queue: "r"}, &wire.ChannelFlow{Active: true})
@@ -365,7 +366,7 @@ func TestC2Flow(t *testing.T) {
 	expectDeliveries(t, c, 1, 0, 5, false)
 }
 
-// C2, H13: what waits on a paused channel is nobody's when its consumer is cancelled.
+// Deliveries buffered on a paused channel are requeued when their consumer is canceled (compatibility rows C2, H13).
 func TestC2CancelWhilePaused(t *testing.T) {
 	b, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -385,7 +386,8 @@ func TestC2CancelWhilePaused(t *testing.T) {
 	expectDeliveries(t, c, 1, 0, 5, false)
 }
 
-// C2, H13: without acknowledgements nobody else has what is on its way when the channel is paused, so that it comes before the end.
+// No-ack deliveries in flight when a channel pauses cannot be requeued, so they are sent before cancel-ok
+// (compatibility rows C2, H13).
 func TestC2CancelWhilePausedWithoutAcknowledgements(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -412,7 +414,7 @@ func TestC2CancelWhilePausedWithoutAcknowledgements(t *testing.T) {
 	}
 }
 
-// C3, B24: what a channel or a connection holds goes back with it.
+// Closing a channel or connection requeues its unacknowledged messages (compatibility rows C3, B24).
 func TestC3CloseRequeues(t *testing.T) {
 	b, address := start(t)
 	holder, c := amqptest.Open(t, address), amqptest.Open(t, address)
@@ -423,7 +425,7 @@ func TestC3CloseRequeues(t *testing.T) {
 	expectDeliveries(t, holder, 1, 0, 4, false)
 	holder.Send(1, &wire.ChannelClose{ReplyCode: 200})
 	amqptest.Expect[*wire.ChannelCloseOk](holder, 1)
-	holder.Channel(1) // runs after the end of the old one
+	holder.Channel(1) // handled after the old channel has closed
 	if held := b.Held("/", "q"); held != 0 {
 		t.Errorf("%d held", held)
 	}
@@ -435,13 +437,14 @@ func TestC3CloseRequeues(t *testing.T) {
 	expectDeliveries(t, c, 1, 0, 4, true)
 }
 
-// E3, E4, B24: exclusive queues go with their connection, auto-delete ones with their last consumer.
+// Exclusive queues are deleted with their connection, and auto-delete queues with their last consumer (compatibility
+// rows E3, E4, B24).
 func TestE3ExclusiveQueues(t *testing.T) {
 	_, address := start(t)
 	owner, other := amqptest.Open(t, address), amqptest.Open(t, address)
 	owner.Channel(1)
 	name := owner.Declare(1, &wire.QueueDeclare{Exclusive: true}).Queue
-	if !strings.HasPrefix(name, "amq.gen-") || len(name) != len("amq.gen-")+22 { // E7
+	if !strings.HasPrefix(name, "amq.gen-") || len(name) != len("amq.gen-")+22 { // compatibility row E7
 		t.Errorf("E7 queue name %q", name)
 	}
 	owner.Declare(1, &wire.QueueDeclare{Queue: "auto", AutoDelete: true})
@@ -463,7 +466,7 @@ func TestE3ExclusiveQueues(t *testing.T) {
 	owner.Send(0, &wire.ConnectionClose{ReplyCode: 200})
 	amqptest.Expect[*wire.ConnectionCloseOk](owner, 0)
 	owner.ExpectEOF()
-	for range 1000 { // the end of the connection is not announced to others
+	for range 1000 { // poll, because other connections are not notified
 		other.Send(1, &wire.QueueDeclare{Queue: name, Passive: true})
 		m := amqptest.Expect[*wire.ChannelClose](other, 1)
 		other.Send(1, &wire.ChannelCloseOk{})
@@ -475,7 +478,8 @@ func TestE3ExclusiveQueues(t *testing.T) {
 	t.Error("the exclusive queue outlives its connection")
 }
 
-// E8: an empty queue name is the one declared last; empty key and name bind by the queue's name.
+// An empty queue name means the last declared queue. If the binding key is empty too, it defaults to that queue's name
+// (compatibility row E8).
 func TestE8LastQueue(t *testing.T) {
 	_, c := open(t)
 	name := c.Declare(1, &wire.QueueDeclare{Exclusive: true}).Queue
@@ -491,11 +495,12 @@ func TestE8LastQueue(t *testing.T) {
 	amqptest.Expect[*wire.QueueUnbindOk](c, 1)
 	c.Send(1, &wire.QueueDelete{})
 	amqptest.Expect[*wire.QueueDeleteOk](c, 1)
-	c.Send(1, &wire.QueueDelete{}) // F6: missing is fine
+	c.Send(1, &wire.QueueDelete{}) // deleting a missing queue succeeds (compatibility row F6)
 	amqptest.Expect[*wire.QueueDeleteOk](c, 1)
 }
 
-// H16: basic.get with and without a message, its answers like a consumer's.
+// basic.get works on empty and nonempty queues, and its messages are acknowledged like deliveries (compatibility row
+// H16).
 func TestH16Get(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -516,13 +521,14 @@ func TestH16Get(t *testing.T) {
 	if ready, _ := c.Counts(1, "q"); ready != 2 {
 		t.Errorf("%d ready, want 2", ready)
 	}
-	c.Send(1, &wire.QueuePurge{Queue: "q"}) // F5
+	c.Send(1, &wire.QueuePurge{Queue: "q"}) // compatibility row F5
 	if m := amqptest.Expect[*wire.QueuePurgeOk](c, 1); m.MessageCount != 2 {
 		t.Errorf("purged %d, want 2", m.MessageCount)
 	}
 }
 
-// H15: without prefetch and acknowledgement bytes bound what is under way, and all of it comes.
+// For a no-ack consumer without prefetch, byte credit limits the messages in flight, and all of them arrive
+// (compatibility row H15).
 func TestH15ByteCreditIsGivenBack(t *testing.T) {
 	_, c := open(t, func(c *amqptest.Config) { c.DeliveryWindow, c.DeliveryBudget = 1000, 1000 })
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -534,7 +540,7 @@ func TestH15ByteCreditIsGivenBack(t *testing.T) {
 	expectDeliveries(t, c, 1, 5000, 10_000, false)
 }
 
-// H22: consumers of one queue take turns.
+// Consumers of one queue take turns (compatibility row H22).
 func TestH22RoundRobin(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -552,7 +558,7 @@ func TestH22RoundRobin(t *testing.T) {
 	}
 }
 
-// C4 and the answers that clients send without being asked.
+// The broker accepts obsolete methods and unsolicited replies from clients.
 func TestC4Relics(t *testing.T) {
 	_, c := open(t)
 	c.Send(1, &wire.AccessRequest{Realm: "/data"})

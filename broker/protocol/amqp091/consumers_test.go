@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// H21: consumers are listed with what their clients asked for, as long as they are there.
+// Consumers are listed with their requested options until they end (compatibility row H21).
 func TestH21ConsumersAreListed(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -6,8 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// content is a message on its way in: basic.publish, then a header, then bodies
-// until the announced size is there.
+// content assembles an incoming message from basic.publish, a header frame and body frames up to the announced size.
 type content struct {
 	state    contentState
 	publish  wire.BasicPublish
@@ -27,8 +26,8 @@ const (
 
 const (
 	bodyFirst  = 256 << 10 // capacity for a body's first frames, whatever size was announced
-	bodyKept   = 256 << 10 // a connection keeps one buffer for bodies, not larger than this
-	headerKept = 4 << 10   // a channel keeps one for headers
+	bodyKept   = 256 << 10 // largest body buffer that a connection keeps for reuse
+	headerKept = 4 << 10   // largest header buffer that a channel keeps for reuse
 )
 
 // basicPublish names the method in errors about its content.

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// What clients do is counted on their node, by the type of queue, and adds up once they are gone.
+// Client activity is counted on the client's node, by queue type, and the totals are complete after it disconnects.
 func TestWhatClientsDoIsCounted(t *testing.T) {
 	var node stats.Node
 	_, c := open(t, func(cfg *amqptest.Config) { cfg.Stats = &node })

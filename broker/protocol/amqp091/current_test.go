@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// A node that lags behind refuses nothing that others allow by now: what was deleted or
-// declared elsewhere, as the client may have seen there.
+// A lagging node catches up before it rejects an operation, because the client may have seen a declaration or deletion
+// on another node.
 func TestRefusalsAreCurrent(t *testing.T) {
 	b, c := open(t)
 	apply := func(list ...topology.Command) {
@@ -61,7 +61,7 @@ func TestRefusalsAreCurrent(t *testing.T) {
 	}
 }
 
-// A queue that this node takes for there, though it is gone, is declared anew.
+// A declaration re-creates a deleted queue even if this node has not seen the deletion yet.
 func TestADeclareFindsNoQueueThatIsGone(t *testing.T) {
 	b, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})

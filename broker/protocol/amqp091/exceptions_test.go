@@ -147,12 +147,12 @@ func TestExceptions(t *testing.T) {
 				return
 			}
 			c.ExpectChannelClose(1, test.code, test.text)
-			c.Counts(3, "q") // the others live on
+			c.Counts(3, "q") // other channels stay open
 		})
 	}
 }
 
-// A3: the close names the method that was wrong.
+// The close method identifies the method that failed (compatibility row A3).
 func TestA3CloseNamesTheMethod(t *testing.T) {
 	_, c := open(t)
 	c.Send(1, &wire.QueueDeclare{Queue: "r", Passive: true})
@@ -166,7 +166,8 @@ func TestA3CloseNamesTheMethod(t *testing.T) {
 	}
 }
 
-// A5: what comes between channel.close and close-ok is discarded; then the number is free.
+// Frames between channel.close and close-ok are discarded. Afterward, the channel number can be reused (compatibility
+// row A5).
 func TestA5ClosingChannelDiscards(t *testing.T) {
 	_, c := open(t)
 	c.Channel(2)
@@ -178,7 +179,7 @@ func TestA5ClosingChannelDiscards(t *testing.T) {
 	c.ExpectChannelClose(1, 404, "NOT_FOUND - no queue 'q' in vhost '/'")
 }
 
-// A5: the number is not free before close-ok.
+// A channel number cannot be reused before close-ok (compatibility row A5).
 func TestA5OpenBeforeCloseOk(t *testing.T) {
 	_, c := open(t)
 	c.Send(1, &wire.BasicAck{DeliveryTag: 1}, &wire.ChannelOpen{})
@@ -186,8 +187,8 @@ func TestA5OpenBeforeCloseOk(t *testing.T) {
 	c.ExpectClose(504, "CHANNEL_ERROR - second 'channel.open' seen")
 }
 
-// A6: both sides close the connection at once: the client's close is answered, and
-// the socket stays for its answer.
+// If both sides send connection.close at once, the broker replies and keeps the socket open for the client's close-ok
+// (compatibility row A6).
 func TestA6CloseCrossesClose(t *testing.T) {
 	_, address := start(t)
 	c := amqptest.Open(t, address)
@@ -205,7 +206,7 @@ func TestA6CloseCrossesClose(t *testing.T) {
 	}
 }
 
-// A5: both sides close a channel at once.
+// Both sides close a channel at once (compatibility row A5).
 func TestA5CloseCrossesClose(t *testing.T) {
 	_, c := open(t)
 	c.Send(1, &wire.BasicAck{DeliveryTag: 1}, &wire.ChannelClose{ReplyCode: 200})
@@ -215,7 +216,7 @@ func TestA5CloseCrossesClose(t *testing.T) {
 	c.Channel(1)
 }
 
-// A4: a fault inside the broker ends the connection that met it, as errors do, and no other.
+// A panic in the broker closes only the connection that caused it, as an error would (compatibility row A4).
 func TestA4AFaultInsideEndsOneConnection(t *testing.T) {
 	b, address := start(t)
 	b.OnPublish = func(_ context.Context, m *queue.Message) error {
@@ -234,7 +235,7 @@ func TestA4AFaultInsideEndsOneConnection(t *testing.T) {
 		t.Errorf("connection.close %d %q", m.ReplyCode, m.ReplyText)
 	}
 	more := wire.AppendContent(wire.AppendMethodFrame(nil, 1, &wire.BasicPublish{RoutingKey: "q"}), 1, 131072, wire.ClassBasic, []byte{0, 0}, make([]byte, 100_000))
-	for range 64 { // it may be writing when it is told
+	for range 64 { // the client may still be writing when it is closed
 		if _, err := c.Conn.Write(more); err != nil {
 			t.Fatalf("the socket ends before the client has answered: %v", err)
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// passing lets everybody do everything for a minute.
+// passing is a backend that grants all permissions for one minute.
 type passing struct{ until time.Time }
 
 func (passing) Name() string { return "passing" }
@@ -31,7 +31,7 @@ func (passing) Renew(context.Context, string) (auth.Rights, error) {
 	return passing{time.Now().Add(time.Minute)}, nil
 }
 
-// B11, B19: a connection ends with its client's credentials, and goes on with renewed ones.
+// A connection is closed when its credentials expire, unless the client renews them (compatibility rows B11, B19).
 func TestB11ExpiredCredentialsCloseTheConnection(t *testing.T) {
 	bubble(t, func(t *testing.T, _ *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		begin := time.Now()

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// alarm is a log that notes what a client must not be able to bring about.
+// alarm is a log handler that flags records that no client input should cause.
 type alarm struct {
 	slog.Handler
 	rung *atomic.Bool
@@ -30,10 +30,8 @@ func (a alarm) Handle(_ context.Context, r slog.Record) error {
 func (a alarm) Enabled(context.Context, slog.Level) bool { return true }
 func (a alarm) WithAttrs([]slog.Attr) slog.Handler       { return a }
 
-// FuzzConnection sends frames to an open connection: the input is cut into
-// frames of type, channel and payload, or goes as it is. Whatever comes, the
-// connection ends when the client hangs up, nothing panics and all that was
-// delivered goes back.
+// FuzzConnection sends its input to an open connection, either raw or split into frames. Nothing may panic, the
+// connection must end when the client disconnects, and all deliveries must be requeued.
 func FuzzConnection(f *testing.F) {
 	frames := func(channel uint16, methods ...wire.Method) (b []byte) {
 		for _, m := range methods {
@@ -107,7 +105,7 @@ func FuzzConnection(f *testing.F) {
 	})
 }
 
-// asFrames reads type, channel, size and payload of frames out of any octets.
+// asFrames turns arbitrary bytes into well-formed frames.
 func asFrames(in []byte) (out []byte) {
 	for len(in) >= 3 {
 		kind, channel, size := in[0]%4, uint16(in[1]%4), min(int(in[2]), len(in)-3)

@@ -38,7 +38,7 @@ func TestA7ProtocolHeader(t *testing.T) {
 	}
 }
 
-// A8: whoever is not through with the handshake in time is cut off.
+// A client that does not finish the handshake in time is disconnected (compatibility row A8).
 func TestA8HandshakeTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ln := newPipeListener()
@@ -56,7 +56,7 @@ func TestA8HandshakeTimeout(t *testing.T) {
 	})
 }
 
-// A8, A9: frames are small before tune, and follow frame_max after it.
+// Frames are small before tune, and follow frame_max after it (compatibility rows A8, A9).
 func TestA9FrameMax(t *testing.T) {
 	_, address := start(t)
 	c := amqptest.Dial(t, address)
@@ -70,7 +70,7 @@ func TestA9FrameMax(t *testing.T) {
 	c.ExpectClose(501, "FRAME_ERROR - type 1, all octets = <<>>: {frame_too_large,196608,131064}")
 }
 
-// A9: a frame that does not end where it should.
+// A frame with an invalid end marker closes the connection (compatibility row A9).
 func TestA9FrameEnd(t *testing.T) {
 	_, address := start(t)
 	c := amqptest.Open(t, address)
@@ -78,8 +78,7 @@ func TestA9FrameEnd(t *testing.T) {
 	c.ExpectClose(501, "FRAME_ERROR - type 8, all octets = <<>>: {invalid_frame_end_marker,1}")
 }
 
-// A11: heartbeats come when nothing else is sent, and a silent client is dropped
-// after two intervals and a half.
+// The broker sends heartbeats when idle, and disconnects a silent client after 2.5 intervals (compatibility row A11).
 func TestA11Heartbeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := coretest.New(t)
@@ -110,8 +109,8 @@ func TestA11Heartbeats(t *testing.T) {
 	})
 }
 
-// A11: a client that sends only heartbeats stays, also one that is late with them:
-// py-amqp counts from the tick after the one that sent, and ticks when it has time.
+// Heartbeats alone keep a connection open, even if they are late. py-amqp sends them late, because it restarts its
+// timer one tick after sending and ticks irregularly (compatibility row A11).
 func TestA11HeartbeatsKeepAlive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := coretest.New(t)
@@ -151,7 +150,7 @@ func TestB1ServerProperties(t *testing.T) {
 	}
 	able, _ := s.ServerProperties["capabilities"].(wire.Table)
 	for _, name := range []string{"publisher_confirms", "exchange_exchange_bindings", "basic.nack", "consumer_cancel_notify",
-		"connection.blocked", "consumer_priorities", "authentication_failure_close", "per_consumer_qos", "direct_reply_to"} { // B3
+		"connection.blocked", "consumer_priorities", "authentication_failure_close", "per_consumer_qos", "direct_reply_to"} { // compatibility row B3
 		if able[name] != true {
 			t.Errorf("B3 capability %s is %v", name, able[name])
 		}
@@ -185,8 +184,8 @@ func TestRefusalIsSentAfterThePenaltyHasPassed(t *testing.T) {
 	guess(amqptest.Dial(t, address))
 }
 
-// B5: a refused client is told at once, if it can be, and kept for the whole penalty whatever it answers;
-// others log in meanwhile, however few places there are.
+// A failed login is reported immediately if the client supports that, but the socket is held for the full penalty.
+// Other clients can log in meanwhile, even with few handshake slots (compatibility row B5).
 func TestB5GuessingIsSlow(t *testing.T) {
 	for name, test := range map[string]struct {
 		properties wire.Table
@@ -228,7 +227,7 @@ func TestB5GuessingIsSlow(t *testing.T) {
 	}
 }
 
-// lines are those of a log, as they come.
+// lines receives log lines as they are written.
 type lines chan string
 
 func (l lines) Write(line []byte) (int, error) {
@@ -330,7 +329,7 @@ func TestB17ChannelLimit(t *testing.T) {
 	c.Send(3, &wire.ChannelOpen{})
 	c.ExpectClose(530, "NOT_ALLOWED - number of channels opened (2) has reached the negotiated channel_max (2)")
 	c = amqptest.Open(t, address)
-	c.Channel(3) // the limit is on how many, not on their numbers
+	c.Channel(3) // the limit applies to the channel count, not to channel numbers
 }
 
 func TestB19UpdateSecret(t *testing.T) {
@@ -341,7 +340,7 @@ func TestB19UpdateSecret(t *testing.T) {
 	amqptest.Expect[*wire.ConnectionUpdateSecretOk](c, 0)
 }
 
-// B20: clients are told that the broker stops; those that do not answer are dropped.
+// On shutdown, clients get connection.close and are disconnected if they do not reply (compatibility row B20).
 func TestB20Shutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ln := newPipeListener()
@@ -354,7 +353,7 @@ func TestB20Shutdown(t *testing.T) {
 			return c
 		}
 		polite, rude := open(), open()
-		amqptest.NewClient(t, ln.dial()) // still shaking hands
+		amqptest.NewClient(t, ln.dial()) // still in the handshake
 		stopped := make(chan struct{})
 		begin := time.Now()
 		go func() {
@@ -406,7 +405,7 @@ func TestB21WrongState(t *testing.T) {
 	}
 }
 
-// pipeListener hands out one end of net.Pipes: a network that synctest understands.
+// pipeListener is a listener built on net.Pipe, which works with synctest.
 type pipeListener struct {
 	conns  chan net.Conn
 	closed chan struct{}

@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// A13, G5: headers keep their order and their octets, doubles too, when the broker
-// takes one out or adds some.
+// Headers keep their order, encoding and duplicates when the broker adds or removes a header (compatibility rows A13,
+// G5).
 func TestA13HeadersStayAsTheyWereSent(t *testing.T) {
 	_, c := open(t)
 	for _, q := range []string{"q", "blind"} {
@@ -45,7 +45,7 @@ func TestA13HeadersStayAsTheyWereSent(t *testing.T) {
 		t.Errorf("got\n%q, want\n%q", got, want)
 	}
 	c.Send(1, &wire.BasicReject{DeliveryTag: 1, Requeue: true})
-	first[3] = entry("x-acquired-count", "l\x00\x00\x00\x00\x00\x00\x00\x01") // the publisher's says nothing
+	first[3] = entry("x-acquired-count", "l\x00\x00\x00\x00\x00\x00\x00\x01") // the publisher's value is overwritten
 	last = append(last, entry("x-delivery-count", "l\x00\x00\x00\x00\x00\x00\x00\x01"))
 	if got, want := get(true), properties(slices.Concat(first, last)...); !bytes.Equal(got, want) {
 		t.Errorf("redelivered:\n%q, want\n%q", got, want)

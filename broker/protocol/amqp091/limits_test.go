@@ -17,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// gate admits so many connections, and channels of a user.
+// gate is a fake Admission that limits connections and a user's channels.
 type gate struct {
 	mu       sync.Mutex
 	free     int
@@ -42,8 +42,8 @@ func (g *gate) Admit(_ context.Context, c core.Info) (func(), error) {
 
 func (g *gate) MaxChannels(string) (int, bool) { return g.channels, true }
 
-// B16: limits of vhosts and users are asked for with what is known of the client,
-// and what was let in is let go.
+// Admission receives the client's details to check vhost and user limits, and every admitted connection is released
+// (compatibility row B16).
 func TestB16Admission(t *testing.T) {
 	g := &gate{free: 1, channels: 2}
 	_, address := start(t, func(c *amqptest.Config) { c.Admission = g })
@@ -63,7 +63,7 @@ func TestB16Admission(t *testing.T) {
 	amqptest.Open(t, address)
 }
 
-// B17: the channels of a user, and of the node, on all connections together.
+// The channel limits for a user and for the node apply across all connections (compatibility row B17).
 func TestB17UserAndNodeLimits(t *testing.T) {
 	g := &gate{free: 10, channels: 2}
 	_, address := start(t, func(c *amqptest.Config) { c.Admission = g })
@@ -81,10 +81,10 @@ func TestB17UserAndNodeLimits(t *testing.T) {
 	first.Channel(1)
 	first.Send(2, &wire.ChannelOpen{})
 	first.ExpectClose(530, "NOT_ALLOWED - number of channels opened on node 'n1' has reached the maximum allowed limit of 1")
-	amqptest.Open(t, address).Channel(1) // what a connection had is free again
+	amqptest.Open(t, address).Channel(1) // a closed connection frees its channels
 }
 
-// H3, H15: consumers of a channel, and the prefetch that it starts with.
+// A channel enforces the consumer limit and starts with the default prefetch (compatibility rows H3, H15).
 func TestH3ConsumersOfAChannel(t *testing.T) {
 	b, c := open(t, func(c *amqptest.Config) { c.MaxConsumers, c.Prefetch = 2, 3 })
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -104,13 +104,14 @@ func TestH3ConsumersOfAChannel(t *testing.T) {
 	c.ExpectClose(530, "NOT_ALLOWED - reached maximum (2) of consumers per channel")
 }
 
-// G15: a publisher that never waits costs its connection no more than what is read ahead.
+// A publisher that never waits for confirms uses no more memory than the connection's read buffer (compatibility row
+// G15).
 func TestG15PublisherThatNeverWaits(t *testing.T) {
 	bubble(t, func(t *testing.T, b *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		c.Declare(1, &wire.QueueDeclare{Queue: "q"})
 		c.Send(1, &wire.ConfirmSelect{})
 		amqptest.Expect[*wire.ConfirmSelectOk](c, 1)
-		b.OnPublish = func(ctx context.Context, _ *queue.Message) error { // the byte window of what is unconfirmed is used up
+		b.OnPublish = func(ctx context.Context, _ *queue.Message) error { // simulates a full window of unconfirmed bytes
 			<-ctx.Done()
 			return ctx.Err()
 		}
@@ -134,8 +135,8 @@ func TestG15PublisherThatNeverWaits(t *testing.T) {
 	})
 }
 
-// H15: consumers without prefetch that never acknowledge, and do not even read, have
-// no more on its way than their windows, and all of a connection no more than its budget.
+// If consumers without prefetch neither acknowledge nor read, the bytes in flight stay within each consumer's window
+// and the connection's budget (compatibility row H15).
 func TestH15ConsumersThatNeverAcknowledge(t *testing.T) {
 	bubble(t, func(t *testing.T, b *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		const size, consumers = 10_000, 40
@@ -156,7 +157,7 @@ func TestH15ConsumersThatNeverAcknowledge(t *testing.T) {
 	})
 }
 
-// K12, G8, K14: topic permissions, the tag impersonator, and a right that is taken away.
+// Covers topic permissions, the impersonator tag and revoking a permission (compatibility rows K12, G8, K14).
 func TestK12TopicPermissions(t *testing.T) {
 	b := coretest.New(t)
 	b.Tags = []string{"impersonator"}
@@ -185,7 +186,7 @@ func TestK12TopicPermissions(t *testing.T) {
 	c.ExpectChannelClose(1, 403, "ACCESS_REFUSED - write access to exchange 'amq.default' in vhost '/' refused for user 'guest'")
 }
 
-// B19: a client that renews its secret loses the consumers that it has no right to any more.
+// Renewing a secret cancels the consumers that the client is no longer authorized for (compatibility row B19).
 func TestB19ConsumersAreLookedAtAnew(t *testing.T) {
 	b, c := open(t)
 	for _, name := range []string{"mine", "theirs"} {

@@ -21,7 +21,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// from is a socket that somebody else has at the other end.
+// from is a connection with a fake remote address.
 type from struct {
 	net.Conn
 	peer net.Addr
@@ -29,7 +29,7 @@ type from struct {
 
 func (f from) RemoteAddr() net.Addr { return f.peer }
 
-// dialFrom is dial from an address.
+// dialFrom is like dial, with the given client address.
 func (l *pipeListener) dialFrom(ip string, port int) net.Conn {
 	here, there := net.Pipe()
 	select {
@@ -40,7 +40,7 @@ func (l *pipeListener) dialFrom(ip string, port int) net.Conn {
 	return here
 }
 
-// Who is to hear that he is connected is not turned away any more, however long he takes to hear it.
+// A client cannot be evicted once its vhost is open, however long it takes to read open-ok.
 func TestWhoHasOpenedAVHostHasLeftTheLobby(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ln := newPipeListener()
@@ -57,8 +57,8 @@ func TestWhoHasOpenedAVHostHasLeftTheLobby(t *testing.T) {
 	})
 }
 
-// Clients that never log in take places, and lose them to those who want to: one that
-// comes from elsewhere is served at once however many there are.
+// Clients that never log in lose their handshake slots to new ones. A client from another address is served
+// immediately.
 func TestA8HalfOpenHandshakesKeepNobodyOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := amqptest.NewConfig(coretest.New(t))
@@ -69,7 +69,7 @@ func TestA8HalfOpenHandshakesKeepNobodyOut(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var attack sync.WaitGroup
 		for i := range 10 {
-			attack.Go(func() { // each comes back as soon as it is thrown out
+			attack.Go(func() { // reconnect as soon as evicted
 				for ctx.Err() == nil {
 					nc := ln.dialFrom("192.0.2.66", 1000+i)
 					nc.Read(make([]byte, 1))
@@ -93,7 +93,7 @@ func TestA8HalfOpenHandshakesKeepNobodyOut(t *testing.T) {
 	})
 }
 
-// An address may have so many clients that are not logged in, those that are kept for a wrong password among them.
+// Unauthenticated connections are limited per address, including those held after a wrong password.
 func TestAnAddressHasSoManyClientsThatAreNotLoggedIn(t *testing.T) {
 	for name, proxy := range map[string]bool{"itself": false, "behind a proxy": true} {
 		t.Run(name, func(t *testing.T) {
@@ -105,7 +105,7 @@ func TestAnAddressHasSoManyClientsThatAreNotLoggedIn(t *testing.T) {
 				defer stop()
 				port := 0
 				client := func(ip string) *amqptest.Client {
-					synctest.Wait() // for what became of the others
+					synctest.Wait() // let earlier connections finish
 					port++
 					if !proxy {
 						return amqptest.NewClient(t, ln.dialFrom(ip, port))
@@ -132,7 +132,7 @@ func TestAnAddressHasSoManyClientsThatAreNotLoggedIn(t *testing.T) {
 	}
 }
 
-// guess logs in with a wrong password, and stays.
+// guess sends a wrong password and keeps the connection open.
 func guess(c *amqptest.Client) {
 	c.Write([]byte(wire.ProtocolHeader))
 	amqptest.Expect[*wire.ConnectionStart](c, 0)
@@ -142,7 +142,7 @@ func guess(c *amqptest.Client) {
 	amqptest.Expect[*wire.ConnectionClose](c, 0)
 }
 
-// However many passwords an address guesses at the same time, clients from elsewhere do not wait for it.
+// Concurrent password guesses from one address do not delay clients from other addresses.
 func TestAnAddressThatGuessesLeavesRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := amqptest.NewConfig(coretest.New(t))
@@ -164,7 +164,7 @@ func TestAnAddressThatGuessesLeavesRoom(t *testing.T) {
 	})
 }
 
-// A storm of clients waits at the door, and all get in, though they may come from one address.
+// A burst of clients queues for handshake slots, and all of them connect, even from one address.
 func TestAStormIsLetInAsItLogsIn(t *testing.T) {
 	_, address := start(t, func(c *amqptest.Config) { c.MaxHandshakes = 4 })
 	var storm sync.WaitGroup
@@ -174,7 +174,8 @@ func TestAStormIsLetInAsItLogsIn(t *testing.T) {
 	storm.Wait()
 }
 
-// B23: it is who stands behind the proxy that logs in, and whoever is to be a proxy says so, before TLS where there is any.
+// Login uses the client address from the PROXY header. A proxy must send that header, before any TLS handshake
+// (compatibility row B23).
 func TestB23ProxyProtocol(t *testing.T) {
 	ca := tlstest.NewCA(t)
 	secure, err := net.Listen("tcp", "127.0.0.1:0")
@@ -193,7 +194,7 @@ func TestB23ProxyProtocol(t *testing.T) {
 			LoopbackUsers: auth.DefaultLoopbackUsers(),
 		})
 	})
-	const version2 = "\r\n\r\n\x00\r\nQUIT\n\x21\x11\x00\x0c" // of TCP over IPv4, with 12 octets behind
+	const version2 = "\r\n\r\n\x00\r\nQUIT\n\x21\x11\x00\x0c" // TCP over IPv4, followed by 12 bytes
 	for door, over := range map[string]*tls.Config{address: nil, secure.Addr().String(): {RootCAs: ca.Roots(), ServerName: "localhost"}} {
 		behind := func(header string) *amqptest.Client {
 			c := amqptest.Dial(t, door)
@@ -223,10 +224,10 @@ func TestB23ProxyProtocol(t *testing.T) {
 	_, address = start(t, func(c *amqptest.Config) {
 		c.Proxy = listener.ProxyProtocol{On: true, Sources: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}}
 	})
-	amqptest.Open(t, address) // is no proxy, and needs no header
+	amqptest.Open(t, address) // not a proxy, so it needs no header
 }
 
-// A node that is slow with everybody throws nobody out for it.
+// Clients are not evicted when the node itself is slow to authenticate them.
 func TestASlowStormIsLetIn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := amqptest.NewConfig(coretest.New(t))
@@ -239,7 +240,7 @@ func TestASlowStormIsLetIn(t *testing.T) {
 		for port := range 20 {
 			storm.Go(func() {
 				c := amqptest.NewClient(t, ln.dialFrom("192.0.2.1", port+1))
-				time.Sleep(2 * time.Second) // the clients' machine is as slow
+				time.Sleep(2 * time.Second) // the clients are slow too
 				c.Login(amqptest.DefaultStartOk())
 				time.Sleep(2 * time.Second)
 				c.OpenVHost("/")
@@ -259,7 +260,7 @@ func (s slowly) Login(ctx context.Context, a auth.Attempt) (*auth.Identity, erro
 	return s.Authenticator.Login(ctx, a)
 }
 
-// While places come free by themselves, who is slow keeps his, though others wait.
+// A slow client keeps its handshake slot as long as other slots keep becoming free.
 func TestASlowClientKeepsThePlaceWhileOthersLogIn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := amqptest.NewConfig(coretest.New(t))

@@ -15,9 +15,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// C5, H19, Q3: whatever a client does with limits, pauses, cancels and requeues, every
-// message comes, first deliveries come in order, and one comes again only when it
-// was requeued.
+// Under random prefetch changes, pauses, cancels and requeues, every message arrives, first deliveries are in order,
+// and only requeued messages are redelivered (compatibility rows C5, H19, Q3).
 func TestC5OrderUnderRandomClients(t *testing.T) {
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -29,7 +28,7 @@ func TestC5OrderUnderRandomClients(t *testing.T) {
 	}
 }
 
-// taken is a delivery that the client has not answered.
+// taken is an unacknowledged delivery.
 type taken struct {
 	tag         uint64
 	queue       string
@@ -45,7 +44,7 @@ type randomClient struct {
 
 	open     []taken
 	next     map[string]int   // number of the next first delivery
-	requeued map[string][]int // by the client, not back yet
+	requeued map[string][]int // requeued by the client and not yet redelivered
 	limit    int
 	paused   bool
 	done     int
@@ -56,7 +55,7 @@ type randomClient struct {
 
 var randomQueues = []string{"a", "b", "c"}
 
-const randomMessages = 200 // a queue
+const randomMessages = 200 // per queue
 
 func (r *randomClient) run() {
 	for _, name := range randomQueues {
@@ -113,7 +112,7 @@ func (r *randomClient) read() {
 	}
 }
 
-// take checks what has come.
+// take checks the deliveries received so far.
 func (r *randomClient) take() {
 	r.mu.Lock()
 	come := r.come
@@ -138,7 +137,7 @@ func (r *randomClient) take() {
 	}
 }
 
-// act does one thing that a client may do.
+// act performs one random client action.
 func (r *randomClient) act() {
 	i := r.rng.IntN(len(r.open))
 	d := r.open[i]
@@ -169,7 +168,7 @@ func (r *randomClient) pause() {
 	r.c.Send(1, &wire.ChannelFlow{Active: !r.paused})
 }
 
-// share changes the prefetch that the consumers share.
+// share changes the global prefetch.
 func (r *randomClient) share() {
 	r.limit = r.rng.IntN(7)
 	r.c.Send(1, &wire.BasicQos{PrefetchCount: uint16(r.limit), Global: true})

@@ -16,7 +16,7 @@ type outbox struct {
 
 	mu            sync.Mutex
 	items         []item
-	confirming    []*channel // those with outcomes
+	confirming    []*channel // channels with confirms to send
 	responseBytes int        // of frames in items, and of those being written
 	idle          bool       // the writer waits
 	full          bool       // the reader waits
@@ -109,8 +109,8 @@ func (o *outbox) awaitRoom(ctx context.Context) {
 	}
 }
 
-// batch is what the writer takes out at once. Confirms go behind the items, so
-// that the basic.return of a message precedes its confirm.
+// batch is the work that the writer takes from the outbox at once. Confirms are written after the items, so that a
+// message's basic.return precedes its confirm.
 type batch struct {
 	items    []item
 	confirms []confirms

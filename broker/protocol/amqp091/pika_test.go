@@ -9,7 +9,7 @@ import (
 
 const python = "/usr/bin/python3"
 
-// The shapes of pika's tutorials, in testdata/tutorials.py.
+// Runs the scenarios of pika's tutorials, from testdata/tutorials.py.
 func TestClientPika(t *testing.T) {
 	if err := exec.Command(python, "-c", "import pika").Run(); err != nil {
 		t.Fatalf("Debian's python3-pika is missing, test/deps installs it: %v", err)

@@ -27,7 +27,8 @@ func withGlobalPrefetch(t *testing.T, f func(t *testing.T, c *amqptest.Client, u
 	})
 }
 
-// Q3: a no-ack consumer waits while the global prefetch is used up, and its messages stay in the queue.
+// A no-ack consumer waits while the global prefetch is used up, and its messages stay in the queue (compatibility row
+// Q3).
 func TestQ3GlobalPrefetchHoldsBackNoAckConsumers(t *testing.T) {
 	openers := map[string]func(c *amqptest.Client){
 		"ack":    func(c *amqptest.Client) { c.Send(1, &wire.BasicAck{DeliveryTag: 1}) },
@@ -68,7 +69,8 @@ func TestQ3GlobalPrefetchHoldsBackNoAckConsumers(t *testing.T) {
 	}
 }
 
-// Q3: as in RabbitMQ, the limit holds back neither basic.get, nor direct replies, nor no-ack consumers of quorum queues.
+// As in RabbitMQ, the limit holds back neither basic.get, nor direct replies, nor no-ack consumers of quorum queues
+// (compatibility row Q3).
 func TestQ3GlobalPrefetchExemptions(t *testing.T) {
 	withGlobalPrefetch(t, func(t *testing.T, c *amqptest.Client, useUp func()) {
 		get := func() {

@@ -20,7 +20,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// I1, I2: confirms count from 1, and what arrives together is told together.
+// Confirm tags start at 1, and outcomes that arrive together are sent together (compatibility rows I1, I2).
 func TestI1Confirms(t *testing.T) {
 	b, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -35,7 +35,7 @@ func TestI1Confirms(t *testing.T) {
 	if m := amqptest.Expect[*wire.BasicAck](c, 1); m.DeliveryTag != 3 || m.Multiple {
 		t.Errorf("got %+v, want 3 alone", m)
 	}
-	b.ReleaseConfirms(errors.New("queue is full"), 4) // I3
+	b.ReleaseConfirms(errors.New("queue is full"), 4) // compatibility row I3
 	if m := amqptest.Expect[*wire.BasicNack](c, 1); m.DeliveryTag != 4 || m.Multiple {
 		t.Errorf("got %+v, want 4 alone", m)
 	}
@@ -50,7 +50,7 @@ func TestI1Confirms(t *testing.T) {
 	}
 }
 
-// I3: a publish that the node refuses is a nack, and the channel lives.
+// A rejected publish is nacked, and the channel stays open (compatibility row I3).
 func TestI3RefusedPublish(t *testing.T) {
 	b, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -68,7 +68,7 @@ func TestI3RefusedPublish(t *testing.T) {
 	}
 }
 
-// What a node refuses under load does not flood its log.
+// Rejected publishes do not flood the log.
 func TestAStormOfRefusedPublishesIsLoggedInPart(t *testing.T) {
 	const publishes = 1000
 	log := make(lines, 2*publishes)
@@ -87,7 +87,7 @@ func TestAStormOfRefusedPublishesIsLoggedInPart(t *testing.T) {
 	}
 }
 
-// G2: what nobody wants comes back before its confirm.
+// An unroutable mandatory message is returned before it is confirmed (compatibility row G2).
 func TestG2MandatoryReturnsBeforeConfirm(t *testing.T) {
 	_, c := open(t)
 	c.Send(1, &wire.ConfirmSelect{})
@@ -109,7 +109,7 @@ func TestG2MandatoryReturnsBeforeConfirm(t *testing.T) {
 	}
 }
 
-// G4: the size is refused at the header; nothing of the body is waited for.
+// An oversized message is rejected at its header, without waiting for the body (compatibility row G4).
 func TestG4MessageSize(t *testing.T) {
 	_, c := open(t, func(c *amqptest.Config) { c.MaxMessageBytes = 1000 })
 	c.Declare(1, &wire.QueueDeclare{Queue: "q", Exclusive: true})
@@ -121,7 +121,7 @@ func TestG4MessageSize(t *testing.T) {
 	c.ExpectChannelClose(1, 406, "PRECONDITION_FAILED - message size 1001 is larger than configured max size 1000")
 }
 
-// A9: parts of messages on many channels do not add up beyond the bound.
+// The limit on partial messages applies across all channels of a connection (compatibility row A9).
 func TestA9AssemblyIsBounded(t *testing.T) {
 	_, c := open(t, func(c *amqptest.Config) { c.MaxMessageBytes, c.AssemblyBytes = 100_000, 150_000 })
 	c.Channel(2)
@@ -134,7 +134,7 @@ func TestA9AssemblyIsBounded(t *testing.T) {
 	c.ExpectClose(506, "RESOURCE_ERROR - more than 150000 bytes of unfinished messages on one connection")
 }
 
-// Parts of messages on many connections do not add up beyond the bound either, and count no more once they are gone.
+// Partial messages are also limited across connections, and stop counting once they are gone.
 func TestUnfinishedMessagesOfAllConnectionsAreBounded(t *testing.T) {
 	_, address := start(t, func(c *amqptest.Config) {
 		c.MaxMessageBytes, c.AssemblyBytes, c.AssemblyTotal = 100_000, 100_000, 200_000
@@ -149,7 +149,7 @@ func TestUnfinishedMessagesOfAllConnectionsAreBounded(t *testing.T) {
 	}
 	first, second := half(), half()
 	for _, c := range []*amqptest.Client{first, second} {
-		c.Channel(2) // it has read what was before
+		c.Channel(2) // ensures that the earlier frames were read
 	}
 	half().ExpectClose(506, "RESOURCE_ERROR - more than 200000 bytes of unfinished messages on all connections")
 	first.Send(0, &wire.ConnectionClose{ReplyCode: 200})
@@ -158,7 +158,7 @@ func TestUnfinishedMessagesOfAllConnectionsAreBounded(t *testing.T) {
 	half().Channel(2)
 }
 
-// G5: properties and bodies come out as they went in, whatever their size.
+// Properties and bodies come out as they went in, whatever their size (compatibility row G5).
 func TestG5ContentIsKept(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q", Exclusive: true})
@@ -176,7 +176,7 @@ func TestG5ContentIsKept(t *testing.T) {
 	}
 }
 
-// G9: CC and BCC are further routing keys; BCC is not told.
+// CC and BCC add routing keys, and BCC is removed before delivery (compatibility row G9).
 func TestG9SenderSelectedDistribution(t *testing.T) {
 	_, c := open(t)
 	for _, name := range []string{"a", "b", "c"} {
@@ -196,7 +196,7 @@ func TestG9SenderSelectedDistribution(t *testing.T) {
 	}
 }
 
-// G15: while the Publisher holds back, the reader waits, and the stop of the broker ends that.
+// Backpressure from the Publisher blocks the reader, and shutdown unblocks it (compatibility row G15).
 func TestG15BackPressureEndsWithTheBroker(t *testing.T) {
 	b := coretest.New(t)
 	waiting := make(chan struct{})
@@ -223,7 +223,8 @@ func TestG15BackPressureEndsWithTheBroker(t *testing.T) {
 	<-done
 }
 
-// L2: a connection is in flow control whose publish waits for its queue's leader, but not for a moment.
+// A connection shows the flow state while a publish waits for the queue's leader, unless the wait is brief
+// (compatibility row L2).
 func TestL2FlowControlShows(t *testing.T) {
 	bubble(t, func(t *testing.T, b *coretest.Broker, l *core.Broker, c *amqptest.Client) {
 		b.OnPublish = func(ctx context.Context, _ *queue.Message) error {
@@ -244,7 +245,7 @@ func TestL2FlowControlShows(t *testing.T) {
 	})
 }
 
-// A publish that waits for room holds back no answer that came before it: the room may come from that.
+// A blocked publish must not delay earlier acknowledgements, because they may free the space it is waiting for.
 func TestAnswersDoNotWaitForThePublishBehindThem(t *testing.T) {
 	bubble(t, func(t *testing.T, b *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -270,7 +271,7 @@ func TestAnswersDoNotWaitForThePublishBehindThem(t *testing.T) {
 	})
 }
 
-// K10, K11: permissions are asked for, write before existence.
+// Permissions are enforced, and write permission is checked before existence (compatibility rows K10, K11).
 func TestK11Permissions(t *testing.T) {
 	b := coretest.New(t)
 	b.Permission.Write, b.Permission.Read, b.Permission.Configure = "^ok", "^ok", "^ok"
@@ -303,7 +304,7 @@ func TestK11Permissions(t *testing.T) {
 	c.ExpectChannelClose(1, 403, "ACCESS_REFUSED - write access to exchange 'amq.default' in vhost '/' refused for user 'guest'")
 }
 
-// E37, Q7: without a majority a declare fails with 541, the connection's error.
+// Without a quorum, a declaration closes the connection with 541 (compatibility rows E37, Q7).
 func TestE37NoMajority(t *testing.T) {
 	b, address := start(t)
 	b.OnApply = func(context.Context, topology.Command) error { return leader.ErrUnavailable }
@@ -313,7 +314,7 @@ func TestE37NoMajority(t *testing.T) {
 	c.ExpectClose(541, "INTERNAL_ERROR - failed to perform operation on queue 'q' in vhost '/' due to timeout")
 }
 
-// I6: publishes and answers wait for commit; rollback forgets them.
+// Publishes and acknowledgements take effect on commit, and rollback discards them (compatibility row I6).
 func TestI6Transactions(t *testing.T) {
 	b, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q", Exclusive: true})
@@ -351,7 +352,7 @@ func TestI6Transactions(t *testing.T) {
 	c.Message()
 	amqptest.Expect[*wire.TxCommitOk](c, 1)
 
-	c.Send(1, &wire.BasicGet{Queue: "q"}) // I7
+	c.Send(1, &wire.BasicGet{Queue: "q"}) // compatibility row I7
 	tag := amqptest.Expect[*wire.BasicGetOk](c, 1).DeliveryTag
 	c.Message()
 	c.Send(1, &wire.BasicAck{DeliveryTag: tag})
@@ -370,8 +371,8 @@ func TestI6Transactions(t *testing.T) {
 	c.ExpectChannelClose(1, 406, "PRECONDITION_FAILED - partial tx completion")
 }
 
-// C5: who publishes and then looks sees what was published, confirms or not; but
-// publishes that take long are not waited for.
+// A client that publishes and then inspects the queue sees its messages, with or without confirms. The wait for slow
+// publishes is bounded (compatibility row C5).
 func TestC5LooksSeePublishes(t *testing.T) {
 	bubble(t, func(t *testing.T, b *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -387,7 +388,7 @@ func TestC5LooksSeePublishes(t *testing.T) {
 			c.Publish(1, &wire.BasicPublish{Exchange: exchange, RoutingKey: "q"}, wire.Properties{}, "m")
 		}
 		publish("")
-		publish("amq.topic") // to nobody
+		publish("amq.topic") // unroutable
 		look(0)
 		b.HoldConfirms()
 		publish("")
@@ -409,7 +410,8 @@ func TestC5LooksSeePublishes(t *testing.T) {
 	})
 }
 
-// I6: on its channel a client awaits tx.commit-ok before it goes on. Nothing is lost when it does not.
+// A client must wait for tx.commit-ok before it uses the channel again. If it does not, nothing is lost (compatibility
+// row I6).
 func TestI6WhoDoesNotAwaitTheCommit(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
@@ -456,7 +458,8 @@ func TestI6WhoDoesNotAwaitTheCommit(t *testing.T) {
 	}
 }
 
-// I6: what a transaction answers is applied before commit-ok; else it is partial.
+// A transaction's acknowledgements are applied before commit-ok. If that fails, the commit is reported as partial
+// (compatibility row I6).
 func TestI6CommitAwaitsItsAnswers(t *testing.T) {
 	b := coretest.New(t)
 	var failing atomic.Bool
@@ -494,8 +497,8 @@ func TestI6CommitAwaitsItsAnswers(t *testing.T) {
 	c.ExpectChannelClose(1, 406, "PRECONDITION_FAILED - partial tx completion")
 }
 
-// D18, confirms: a delayed message waits in its exchange's hidden queue, for as long
-// as it says, and is confirmed when it is there.
+// A delayed message waits in the exchange's hidden queue for its x-delay, and is confirmed once it is stored there
+// (compatibility row D18).
 func TestD18DelayedPublish(t *testing.T) {
 	b := coretest.New(t)
 	ttls := make(chan time.Duration, 10)
@@ -523,7 +526,7 @@ func TestD18DelayedPublish(t *testing.T) {
 			t.Errorf("%s: waits %v", exchange, ttl)
 		}
 	}
-	if ttl := <-ttls; ttl != 7*time.Millisecond { // what is not delayed expires as it says
+	if ttl := <-ttls; ttl != 7*time.Millisecond { // an undelayed message keeps its own expiration
 		t.Errorf("lives %v", ttl)
 	}
 	if len(ttls) > 0 {

@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// E2: a client that knows a quorum queue as a classic one may declare it as such where that is
-// asked for, with the arguments that both types have.
+// With RelaxedRedeclare, a client may redeclare a quorum queue as classic, using the arguments common to both types
+// (compatibility row E2).
 func TestE2RelaxedRedeclaration(t *testing.T) {
 	for _, relaxed := range []bool{false, true} {
 		_, c := open(t, func(c *amqptest.Config) { c.RelaxedRedeclare = relaxed })
@@ -29,7 +29,7 @@ func TestE2RelaxedRedeclaration(t *testing.T) {
 	}
 }
 
-// E2: where that is asked for, a declaration changes the queue that is there.
+// With ReviseQueues, a declaration updates the existing queue (compatibility row E2).
 func TestE2ADeclarationChangesAQueue(t *testing.T) {
 	const refused = "PRECONDITION_FAILED - inequivalent arg 'x-max-length' for queue 'q' in vhost '/': received '9' but current is '5'"
 	for _, revise := range []bool{false, true} {
@@ -45,7 +45,7 @@ func TestE2ADeclarationChangesAQueue(t *testing.T) {
 		var changes atomic.Int32
 		b.OnApply = func(context.Context, topology.Command) error { changes.Add(1); return nil }
 		c.Declare(1, other)
-		c.Declare(1, &wire.QueueDeclare{Queue: "q", Durable: true}) // what it does not name stays
+		c.Declare(1, &wire.QueueDeclare{Queue: "q", Durable: true}) // omitted arguments are kept
 		if n := changes.Load(); n != 0 {
 			t.Errorf("%d changes for declarations that change nothing", n)
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// farAway is queues whose leader hears of a Release as late as it may: when that is waited for.
+// farAway delays each Release as long as possible: until the caller waits for it.
 type farAway struct{ core.Queues }
 
 type farSubscription struct {
@@ -39,8 +39,8 @@ func (s *farSubscription) Released(context.Context) error {
 	return nil
 }
 
-// C3: what is published after the end of a channel was answered is not for its consumers.
-// One without acknowledgements would lose it.
+// A message published after close-ok must not go to the closed channel's consumers. A no-ack consumer would lose it
+// (compatibility row C3).
 func TestC3ConsumersAreGoneWhenTheEndIsTold(t *testing.T) {
 	for name, end := range map[string]func(*amqptest.Client){
 		"channel.close": func(c *amqptest.Client) {

@@ -9,8 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// M1 to M4, G10, G11: a request's reply comes to the channel that asked, from
-// another connection.
+// A reply from another connection reaches the channel that sent the request (compatibility rows M1 to M4, G10, G11).
 func TestM2DirectReplyTo(t *testing.T) {
 	_, address := start(t)
 	client, server := amqptest.Open(t, address), amqptest.Open(t, address)
@@ -39,7 +38,7 @@ func TestM2DirectReplyTo(t *testing.T) {
 	server.ExpectChannelClose(1, 404, "NOT_FOUND - no queue '"+p.ReplyTo+"' in vhost '/'")
 }
 
-// G5: a request's headers keep their order and their octets when its reply-to changes.
+// A request's headers keep their order and encoding when its reply-to is rewritten (compatibility row G5).
 func TestM2RequestsStayAsTheyWereSent(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "requests", Durable: true})
@@ -77,7 +76,7 @@ func TestM1ReplyConsumerMistakes(t *testing.T) {
 	c.ExpectChannelClose(1, 406, "PRECONDITION_FAILED - reply consumer cannot acknowledge")
 	c.Channel(1)
 	c.Publish(1, &wire.BasicPublish{RoutingKey: "k"}, wire.Properties{ReplyTo: "amq.rabbitmq.reply-to"}, "")
-	c.ExpectChannelClose(1, 406, "PRECONDITION_FAILED - fast reply consumer does not exist") // G10
+	c.ExpectChannelClose(1, 406, "PRECONDITION_FAILED - fast reply consumer does not exist") // compatibility row G10
 	c.Channel(1)
 	tag := c.Consume(1, &wire.BasicConsume{Queue: "amq.rabbitmq.reply-to", NoAck: true})
 	c.Send(1, &wire.BasicCancel{ConsumerTag: tag})
@@ -86,18 +85,18 @@ func TestM1ReplyConsumerMistakes(t *testing.T) {
 	c.Send(1, &wire.BasicConsume{Queue: "amq.rabbitmq.reply-to", NoAck: true})
 	c.ExpectChannelClose(1, 406, "PRECONDITION_FAILED - reply consumer already set")
 	c.Channel(1)
-	c.Send(1, &wire.QueueBind{Queue: "amq.rabbitmq.reply-to.x", Exchange: "amq.direct"}) // F3
+	c.Send(1, &wire.QueueBind{Queue: "amq.rabbitmq.reply-to.x", Exchange: "amq.direct"}) // compatibility row F3
 	c.ExpectChannelClose(1, 403, "ACCESS_REFUSED - cannot bind or unbind to a volatile (direct reply-to) queue")
 	c.Channel(1)
 	c.Send(1, &wire.BasicGet{Queue: "amq.rabbitmq.reply-to"})
 	c.ExpectChannelClose(1, 404, "NOT_FOUND - no queue 'amq.rabbitmq.reply-to' in vhost '/'")
 	c.Channel(1)
-	c.Send(1, &wire.BasicGet{Queue: "amq.rabbitmq.reply-to.x"}) // M5
+	c.Send(1, &wire.BasicGet{Queue: "amq.rabbitmq.reply-to.x"}) // compatibility row M5
 	c.ExpectClose(540, "NOT_IMPLEMENTED - basic.get not supported by volatile queue 'amq.rabbitmq.reply-to.x' in vhost '/'")
 }
 
-// G13: a redelivered message of a queue that was declared as quorum says how often it
-// came, and how often it failed: with reject, not with nack (H18, Q9).
+// A redelivery from a quorum queue carries its delivery and failure counts. basic.reject counts as a failure, and
+// basic.nack does not (compatibility rows G13, H18, Q9).
 func TestG13AcquiredCount(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q", Durable: true, Arguments: wire.Table{"x-queue-type": "quorum"}})
@@ -139,13 +138,13 @@ func TestG13DeliveryCount(t *testing.T) {
 	}
 }
 
-// M4, G11: a reply to somebody who is gone counts as routed, mandatory or not.
+// A reply to a requester that has disconnected counts as routed, even if it is mandatory (compatibility rows M4, G11).
 func TestM4RepliesCountAsRouted(t *testing.T) {
 	_, c := open(t)
 	c.Send(1, &wire.ConfirmSelect{})
 	amqptest.Expect[*wire.ConfirmSelectOk](c, 1)
 	c.Publish(1, &wire.BasicPublish{RoutingKey: "amq.rabbitmq.reply-to.gone", Mandatory: true}, wire.Properties{}, "late")
 	amqptest.Expect[*wire.BasicAck](c, 1)
-	c.Send(1, &wire.QueueDeclare{Queue: "amq.rabbitmq.reply-to.gone", Passive: true}) // M3
+	c.Send(1, &wire.QueueDeclare{Queue: "amq.rabbitmq.reply-to.gone", Passive: true}) // compatibility row M3
 	c.ExpectChannelClose(1, 404, "NOT_FOUND - no queue 'amq.rabbitmq.reply-to.gone' in vhost '/'")
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// K14: a consumer ends when its user may not read the queue any more.
+// A consumer is canceled when its user loses read permission on the queue (compatibility row K14).
 func TestK14ConsumersEndWithTheirPermission(t *testing.T) {
 	b := coretest.New(t)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -36,7 +36,7 @@ func TestK14ConsumersEndWithTheirPermission(t *testing.T) {
 	}
 	plain.ExpectChannelClose(1, 403, "ACCESS_REFUSED - read access to queue 'lost' in vhost '/' refused for user 'guest'")
 
-	plain.Channel(1) // runs after the end of the old one
+	plain.Channel(1) // handled after the old channel has closed
 	fill(plain, 1, "lost", 0, 1)
 	fill(plain, 1, "kept", 0, 1)
 	expectDeliveries(t, c, 1, 0, 1, false)

@@ -17,7 +17,7 @@ func prefetch(c *amqptest.Client, n uint16, global bool) {
 	amqptest.Expect[*wire.BasicQosOk](c, 1)
 }
 
-// H8, H16, F5: what a client cannot do with a stream, or with a queue that is none.
+// Streams reject unsupported operations, and other queues reject stream arguments (compatibility rows H8, H16, F5).
 func TestH8WhatStreamsRefuse(t *testing.T) {
 	_, address := start(t)
 	offset := func(v any) wire.Table { return wire.Table{"x-stream-offset": v} }
@@ -71,7 +71,7 @@ func TestH8WhatStreamsRefuse(t *testing.T) {
 	}
 }
 
-// H8: a message says where in the stream it is, beside what its publisher said.
+// A delivery from a stream carries its offset in addition to the publisher's headers (compatibility row H8).
 func TestH8Offsets(t *testing.T) {
 	b, c := open(t)
 	declareStream(c)
@@ -104,8 +104,8 @@ func TestH8Offsets(t *testing.T) {
 	}
 }
 
-// C2, Q3: what comes while the channel is paused waits, in order, and a common prefetch
-// that is set later is not for streams.
+// Stream deliveries wait in order while the channel is paused. A global prefetch set later does not apply to streams
+// (compatibility rows C2, Q3).
 func TestC2StreamsAndFlow(t *testing.T) {
 	_, c := open(t)
 	declareStream(c)

@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// H11: what is not answered in time goes back, and the consumer is cancelled; what
-// came later stays, and late answers are fine.
+// On an acknowledgement timeout, overdue deliveries are requeued and the consumer is canceled. Newer deliveries stay
+// unacknowledged, and late acknowledgements are accepted (compatibility row H11).
 func TestH11ConsumerTimeout(t *testing.T) {
 	bubble(t, func(t *testing.T, b *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -25,7 +25,7 @@ func TestH11ConsumerTimeout(t *testing.T) {
 		begin := time.Now()
 		c.Conn.SetReadDeadline(time.Time{})
 		f, err := c.Frame()
-		for err != nil { // the client is less patient than the broker
+		for err != nil { // the client's read timeout is shorter than the consumer timeout
 			f, err = c.Frame()
 		}
 		if m, _ := wire.ParseMethod(f.Payload); m == nil || m.Name() != "basic.cancel" || m.(*wire.BasicCancel).ConsumerTag != tag {
@@ -47,7 +47,7 @@ func TestH11ConsumerTimeout(t *testing.T) {
 	})
 }
 
-// H11: what a transaction took and gave back is due as before.
+// A delivery whose acknowledgement is rolled back keeps its original deadline (compatibility row H11).
 func TestH11ATimeoutOutlivesARollback(t *testing.T) {
 	bubble(t, func(t *testing.T, _ *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -66,8 +66,8 @@ func TestH11ATimeoutOutlivesARollback(t *testing.T) {
 	})
 }
 
-// H7, H11: the consumer's word counts before the queue's, the queue's before the node's.
-// Without the capability, for a cancelled consumer, and for basic.get the channel goes.
+// The consumer's timeout overrides the queue's, which overrides the node's. A timeout closes the channel for basic.get,
+// for a canceled consumer, and for a client without consumer_cancel_notify (compatibility rows H7, H11).
 func TestH11PrecedenceAndChannelClose(t *testing.T) {
 	const text = "PRECONDITION_FAILED - delivery acknowledgement on channel 1 timed out. Timeout value used: "
 	const more = " ms. This timeout value can be configured, see consumers doc guide to learn more"
@@ -135,7 +135,7 @@ func TestH11PrecedenceAndChannelClose(t *testing.T) {
 	})
 }
 
-// A11: looking after timeouts is no sign of life from the client.
+// Handling consumer timeouts does not count as client activity for heartbeats (compatibility row A11).
 func TestA11TimeoutsDoNotHideSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := coretest.New(t)

@@ -43,8 +43,8 @@ func serveTLS(t *testing.T, ca *tlstest.CA, want tlsfiles.ClientCerts) (l *core.
 	return l, files, cfg.TLSListen.Addr().String(), plain.Addr().String()
 }
 
-// B22: clients speak TLS 1.2 and 1.3, certificates change without a restart, and a
-// pair that cannot be used changes nothing.
+// TLS 1.2 and 1.3 work, certificates are reloaded without a restart, and an invalid key pair is ignored (compatibility
+// row B22).
 func TestB22TLS(t *testing.T) {
 	ca := tlstest.NewCA(t)
 	l, files, address, _ := serveTLS(t, ca, tlsfiles.NoClientCerts)
@@ -80,7 +80,7 @@ func TestB22TLS(t *testing.T) {
 	if name := shown(dial(0)); name != "second" {
 		t.Errorf("shows %q, want second", name)
 	}
-	old.Counts(1, old.Declare(1, &wire.QueueDeclare{Exclusive: true}).Queue) // who was there stays
+	old.Counts(1, old.Declare(1, &wire.QueueDeclare{Exclusive: true}).Queue) // existing connections stay open
 	if err := os.WriteFile(files.Key, []byte("half"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +98,7 @@ func TestB22TLS(t *testing.T) {
 	}
 }
 
-// B22: verify_peer takes no certificate or a good one, fail_if_no_peer_cert a good one only.
+// verify_peer accepts a valid certificate or none. fail_if_no_peer_cert requires a valid one (compatibility row B22).
 func TestB22ClientCertificates(t *testing.T) {
 	ca, stranger := tlstest.NewCA(t), tlstest.NewCA(t)
 	pair := func(ca *tlstest.CA) []tls.Certificate {
@@ -137,7 +137,7 @@ func TestB22ClientCertificates(t *testing.T) {
 	}
 }
 
-// A8: a client that does not shake hands is dropped after five seconds.
+// A client that does not start the TLS handshake is disconnected after 5 s (compatibility row A8).
 func TestA8TLSTimeout(t *testing.T) {
 	ca := tlstest.NewCA(t)
 	dir := t.TempDir()

@@ -90,7 +90,7 @@ func (ch *channel) commit(ctx context.Context, settlements []txSettlement) error
 func (ch *channel) prematureMethod() error {
 	channel, method, err := ch.c.frames.Peek()
 	if err != nil || channel != ch.id || method == 0 || method == wire.KeyChannelClose || method == wire.KeyChannelOpen {
-		return nil // an error comes again with the next read
+		return nil // the next read will repeat any error
 	}
 	class, id := method.IDs()
 	return &wire.Error{Code: wire.ChannelError, Text: "unexpected command while processing 'tx.commit'", ClassID: class, MethodID: id}

@@ -12,7 +12,7 @@ import (
 
 const (
 	writeBytes     = 64 << 10  // gathered before a write
-	writeBytesKept = 256 << 10 // a buffer that grew beyond is not kept
+	writeBytesKept = 256 << 10 // largest buffer kept for reuse
 	wholeBodyMax   = 32 << 10  // larger bodies are encoded frame by frame
 	deadlineBytes  = 256 << 10 // the most that a client must read within one write timeout
 
@@ -26,12 +26,12 @@ type writer struct {
 	sent      func(bytes int) // counts a write
 	frameMax  uint32
 	heartbeat time.Duration // send one when nothing was sent for this long; 0: never
-	timeout   time.Duration // of one write
+	timeout   time.Duration // per write
 
 	batch     batch
 	buf       []byte
 	responses int             // bytes of frames in buf or written since the last take
-	consumers []*consumer     // whose deliveries are in buf
+	consumers []*consumer     // consumers with deliveries in buf
 	fresh     []freshDelivery // those in buf without the redelivered flag
 	wrote     bool            // since the last tick
 }
@@ -144,8 +144,7 @@ func (w *writer) encodeDelivery(p *item) error {
 	return nil
 }
 
-// encodeLarge writes as it goes: copies of large bodies must not pile up for
-// clients that read slowly.
+// encodeLarge writes a body frame by frame, so that copies of large bodies do not pile up for slow clients.
 func (w *writer) encodeLarge(channel uint16, properties, body []byte) error {
 	header := make([]byte, 0, 12+len(properties))
 	header = binary.BigEndian.AppendUint32(header, uint32(wire.ClassBasic)<<16)
@@ -173,7 +172,7 @@ func (w *writer) flushFull() error {
 	return w.flush()
 }
 
-// flush writes the buffer and gives back the byte credit of what was written.
+// flush writes the buffer and returns the byte credit for the deliveries in it.
 func (w *writer) flush() error {
 	if len(w.buf) == 0 {
 		return nil
@@ -189,7 +188,7 @@ func (w *writer) flush() error {
 	for _, k := range w.consumers {
 		k.CountDeliveries(k.delivered, k.redelivered)
 		k.delivered, k.redelivered = 0, 0
-		if k.written >= k.Window/4 { // few large grants
+		if k.written >= k.Window/4 { // grant credit in large steps
 			k.sub.Credit(0, k.written)
 			k.written = 0
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/core/coretest"
 )
 
-// Otherwise each write, a heartbeat too, costs as much as the connection ever had consumers, and they are never freed.
+// If the writer retained consumers, they would leak, and every write would get slower with each past consumer.
 func TestAWriterKeepsNoConsumerBeyondAWrite(t *testing.T) {
 	here, there := net.Pipe()
 	defer here.Close()

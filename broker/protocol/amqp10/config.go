@@ -14,13 +14,13 @@ import (
 // Config holds the settings of the protocol. Zero values are replaced by the defaults in the comments.
 type Config struct {
 	// The properties in the server's open. Clients enable features by Product and Version.
-	Product     string // "RabbitMQ"
-	Version     string // "4.2.0"
-	Information string // "Warren"
+	Product     string // default "RabbitMQ"
+	Version     string // default "4.2.0"
+	Information string // default "Warren"
 	ClusterName string // the container ID until an operator names the cluster: "warren"
 
 	DefaultVHost    string        // for a hostname without the prefix "vhost:": "/"
-	FrameMax        uint32        // 131072
+	FrameMax        uint32        // default 131072
 	InitialFrameMax uint32        // before open: 8192
 	Heartbeat       time.Duration // half of it is announced as the idle timeout: 60 s; negative: none
 	MaxSessions     int           // of one connection: 64

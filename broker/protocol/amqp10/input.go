@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	minReadBuffer = 2 << 10  // of a new or idle connection
+	minReadBuffer = 2 << 10  // for a new or idle connection
 	maxReadAhead  = 64 << 10 // of a busy one; a larger frame gets more
 	quietReads    = 16       // small reads in a row before the buffer is halved
 )

@@ -17,25 +17,25 @@ import (
 	"github.com/warrenmq/warren/broker/tlsfiles"
 )
 
-// CA signs certificates that are good for an hour, of servers at localhost and of clients.
+// CA issues client and localhost server certificates that are valid for one hour.
 type CA struct {
 	Cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
 
-// NewCA makes an authority of its own.
+// NewCA returns a self-signed CA.
 func NewCA(tb testing.TB) *CA {
 	return (&CA{}).Sub(tb, "ca")
 }
 
-// Sub is an authority that this one has signed.
+// Sub returns an intermediate CA signed by ca.
 func (ca *CA) Sub(tb testing.TB, name string) *CA {
 	tb.Helper()
 	pair := ca.Sign(tb, name, func(c *x509.Certificate) { c.IsCA = true })
 	return &CA{Cert: pair.Leaf, key: pair.PrivateKey.(*ecdsa.PrivateKey)}
 }
 
-// Sign makes a certificate, of the CA itself where it has none yet.
+// Sign issues a certificate. It is self-signed if ca has no certificate yet.
 func (ca *CA) Sign(tb testing.TB, name string, change ...func(*x509.Certificate)) tls.Certificate {
 	tb.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -66,15 +66,15 @@ func (ca *CA) Sign(tb testing.TB, name string, change ...func(*x509.Certificate)
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
 }
 
-// Roots trusts the CA.
+// Roots returns a pool that trusts the CA.
 func (ca *CA) Roots() *x509.CertPool {
 	roots := x509.NewCertPool()
 	roots.AddCert(ca.Cert)
 	return roots
 }
 
-// Write puts a new pair and the CA into files, and says when that was, for file systems
-// with coarse clocks.
+// Write writes a new key pair and the CA to files. It sets their modification time to made, because file system clocks
+// can be coarse.
 func (ca *CA) Write(tb testing.TB, files tlsfiles.Files, name string, made time.Time) {
 	tb.Helper()
 	pair := ca.Sign(tb, name)

@@ -11,10 +11,10 @@ import (
 	"google.golang.org/grpc"
 )
 
-// room is for spans that the test has not read yet; beyond it exports wait.
+// room is the number of unread spans that are buffered before exports block.
 const room = 64
 
-// Collect runs a collector until the test ends, and hands on the spans that it is sent.
+// Collect runs a collector until the test ends. It returns the endpoint and a channel of received spans.
 func Collect(tb testing.TB) (endpoint string, spans <-chan *trace.Span) {
 	tb.Helper()
 	got := make(chan *trace.Span, room)

@@ -91,7 +91,7 @@ func writeMethod(w *bytes.Buffer, c class, m method) {
 	fmt.Fprint(w, "return b\n}\n")
 }
 
-// writeFields hands stretches of bits, which share octets on the wire, to bits and other fields to one.
+// writeFields calls bits for each run of bit fields, which are packed on the wire, and one for every other field.
 func writeFields(w *bytes.Buffer, fields []field, bits func(*bytes.Buffer, []field), one func(field)) {
 	for len(fields) > 0 {
 		if fields[0].Type != "bit" {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// spec is what the generator needs of the specification's XML.
+// spec holds the parts of the XML specification that the generator uses.
 type spec struct {
 	Constants []constant `xml:"constant"`
 	Domains   []domain   `xml:"domain"`
@@ -80,7 +80,7 @@ var goTypes = map[string]string{
 	"table":    "Table",
 }
 
-// kind is the field's elementary type. SASL's octets are no text: they become byte slices.
+// kind returns the field's elementary type. SASL data is binary, so it becomes a byte slice.
 func (f field) kind() string {
 	if f.Type == "longstr" && (f.Name == "response" || f.Name == "challenge") {
 		return "bytes"
@@ -88,9 +88,9 @@ func (f field) kind() string {
 	return f.Type
 }
 
-// goName turns a name of the specification into Go's spelling: class-id, ClassID.
+// goName converts a name from the specification to Go style, such as class-id to ClassID.
 func goName(name string) string {
-	if name == "nowait" { // confirm.select alone spells it so
+	if name == "nowait" { // only confirm.select uses this spelling
 		name = "no-wait"
 	}
 	var b strings.Builder

@@ -83,8 +83,8 @@ func atWordEdge(s string, at int) bool {
 	return (at > 0 && isWord(s[at-1])) != (at < len(s) && isWord(s[at]))
 }
 
-// escaped parses what means the same inside of a class and outside: a kind of
-// byte (in is not nil), or one byte.
+// escaped parses an escape that means the same inside and outside a class. It returns a predicate, or a single byte if
+// in is nil.
 func (p *parser) escaped() (in func(byte) bool, c byte, err error) {
 	if p.at == len(p.s) {
 		return nil, 0, p.fault(`\ at end of pattern`)
@@ -174,7 +174,7 @@ func (p *parser) class() (func(byte) bool, error) {
 	return func(b byte) bool { return set[b] != negated }, nil
 }
 
-// member parses one member of a class: a kind of byte (in is not nil), or one byte.
+// member parses one member of a class. It returns a predicate, or a single byte if in is nil.
 func (p *parser) member() (in func(byte) bool, c byte, err error) {
 	if p.at >= len(p.s) {
 		return nil, 0, p.fault("missing terminating ] for character class")

@@ -35,7 +35,7 @@ func (p *parser) group() (n node, repeatable bool, err error) {
 	case p.take("?"):
 		scoped, err := p.flags()
 		if err != nil || !scoped {
-			return empty, false, err // they hold to the end of the group around
+			return empty, false, err // the flags apply until the enclosing group ends
 		}
 	default:
 		wrap = p.numbered()
@@ -57,7 +57,7 @@ func (p *parser) numbered() func(node) node {
 	return func(n node) node { return capture(n, group) }
 }
 
-// flags parses (?i), for what follows, and the beginning of (?i:...).
+// flags parses inline flags: (?i), or the start of (?i:...).
 func (p *parser) flags() (scoped bool, err error) {
 	on := true
 	for p.at < len(p.s) {

@@ -31,7 +31,7 @@ func (p *parser) parse() (node, error) {
 
 func (p *parser) fault(text string) error { return &Error{Text: text, At: p.at} }
 
-// take moves over prefix if it is there.
+// take consumes prefix if it is next, and reports whether it was.
 func (p *parser) take(prefix string) bool {
 	if strings.HasPrefix(p.s[p.at:], prefix) {
 		p.at += len(prefix)
@@ -69,7 +69,7 @@ func (p *parser) sequence() (node, error) {
 	return all, nil
 }
 
-// atom parses what a quantifier may follow, or an assertion, which none may.
+// atom parses one element. repeatable is false for an assertion, which cannot take a quantifier.
 func (p *parser) atom() (n node, repeatable bool, err error) {
 	c := p.s[p.at]
 	p.at++

@@ -1,10 +1,10 @@
 package level1
 
-// node matches from at, and calls then with where it ended, again with the next
-// way when then says no. It reports whether then said yes.
+// node matches at offset at and calls the continuation with the end offset. If the continuation returns false, it
+// backtracks to the next alternative. It reports whether any alternative succeeded.
 type node func(m *matcher, at int, then func(end int) bool) bool
 
-// matcher is one match under way, over bytes.
+// matcher holds the state of one bytewise match.
 type matcher struct {
 	s        string
 	captures []span
@@ -16,7 +16,7 @@ type span struct {
 	set      bool
 }
 
-// spent counts a step, and says whether it was one too many.
+// spent counts a step and reports whether the step limit is exceeded.
 func (m *matcher) spent() bool {
 	m.steps++
 	return m.steps > maxSteps
@@ -42,15 +42,15 @@ func either(a, b node) node {
 	}
 }
 
-// assert matches nothing where ok holds.
+// assert is a zero-width match at positions where ok is true.
 func assert(ok func(s string, at int) bool) node {
 	return func(m *matcher, at int, then func(int) bool) bool {
 		return !m.spent() && ok(m.s, at) && then(at)
 	}
 }
 
-// repeat matches n from least to most times, most < 0 without end. A round that
-// matches nothing ends it, for it could go on for ever.
+// repeat matches n between least and most times; a negative most means unlimited. An empty iteration ends the loop,
+// which would otherwise never stop.
 func repeat(n node, least, most int, lazy bool) node {
 	var round func(m *matcher, at, done int, then func(int) bool) bool
 	round = func(m *matcher, at, done int, then func(int) bool) bool {
@@ -97,7 +97,7 @@ func backreference(group int) node {
 	}
 }
 
-// atomic takes the first way of n alone.
+// atomic uses only the first match of n, without backtracking.
 func atomic(n node) node {
 	return func(m *matcher, at int, then func(int) bool) bool {
 		to := -1
@@ -113,7 +113,7 @@ func ahead(n node, want bool) node {
 	}
 }
 
-// behind looks for a beginning from which n ends here: names are short.
+// behind implements lookbehind by trying every start offset, which is cheap because names are short.
 func behind(n node, want bool) node {
 	return func(m *matcher, at int, then func(int) bool) bool {
 		found := false
