@@ -100,7 +100,7 @@ func TestLogin(t *testing.T) {
 }
 
 // The hashes come from RabbitMQ's documentation and definitions files.
-func TestHashesOfRabbitMQ(t *testing.T) {
+func TestRabbitMQPasswordHashes(t *testing.T) {
 	for _, tt := range []struct{ name, algorithm, hash, password string }{
 		{"the documentation's example", SHA256, "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR", "test12"},
 		{"PBKDF2, as Python's hashlib has it with RabbitMQ's figures", PBKDF2, "AAECAwQFBgcICQoLDA0OD59QWCF6KYjDzF6ZKlPDTtlTVi/D3w1n7IXK5Ut3u81O", "test12"},
@@ -262,7 +262,7 @@ func TestPasswordRules(t *testing.T) {
 	}
 }
 
-func TestSourcesOfAttemptsAreBounded(t *testing.T) {
+func TestLoginAttemptSourcesAreBounded(t *testing.T) {
 	a := &Attempts{Sources: true}
 	for i := range 2 * sourcesMax {
 		a.Count("amqp091", nil, strconv.Itoa(i), i%2 == 0)

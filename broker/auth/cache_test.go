@@ -64,7 +64,7 @@ func TestB12CachedLogins(t *testing.T) {
 	}
 }
 
-func TestB12OtherCredentialsAreAskedFor(t *testing.T) {
+func TestB12DifferentCredentialsMissTheCache(t *testing.T) {
 	b := &counted{}
 	cache := &Cache{Of: b}
 	for i, claim := range []Credentials{
@@ -87,7 +87,7 @@ func TestB12OtherCredentialsAreAskedFor(t *testing.T) {
 	}
 }
 
-func TestB12RememberedRights(t *testing.T) {
+func TestB12CachedPermissions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &counted{granted: true}
 		r := Remember(Remember(b, time.Hour, true), time.Minute, false)
@@ -138,7 +138,7 @@ func (e ending) Expires() time.Time                            { return e.end }
 func (e ending) Renew(context.Context, string) (Rights, error) { return e, nil }
 
 // Renewing a secret drops the tags of the old one, even if the old one never expires.
-func TestB19TagsOfTheFormerSecretGo(t *testing.T) {
+func TestB19RenewalDropsTagsOfTheOldSecret(t *testing.T) {
 	for name, c := range map[string]struct {
 		rights Rights
 		stay   bool
@@ -156,7 +156,7 @@ func TestB19TagsOfTheFormerSecretGo(t *testing.T) {
 	}
 }
 
-func TestB12NothingIsKeptBeyondItsEnd(t *testing.T) {
+func TestB12CacheEntriesExpireWithCredentials(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &counted{granted: true}
 		r := Remember(ending{b, time.Now().Add(time.Second)}, time.Minute, true)

@@ -54,7 +54,7 @@ func shown(t *testing.T, verified bool) *tls.ConnectionState {
 	return state
 }
 
-func TestB9CertificatesNameUsers(t *testing.T) {
+func TestB9UserNameFromCertificate(t *testing.T) {
 	good := shown(t, true)
 	for _, tt := range []struct {
 		name  string
@@ -90,7 +90,7 @@ func TestB9CertificatesNameUsers(t *testing.T) {
 	}
 }
 
-func TestMechanismsAreOfferedWhereTheyCanWork(t *testing.T) {
+func TestOnlyUsableMechanismsAreOffered(t *testing.T) {
 	all := []string{Plain, External, Anonymous}
 	users := func(name string) (User, bool) { return User{Name: name}, name == "visitor" || name == "guest" }
 	plain, secured := Attempt{Peer: tcp("10.0.0.1")}, Attempt{Peer: tcp("10.0.0.1"), TLS: &tls.ConnectionState{}}

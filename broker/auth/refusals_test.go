@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestAStormOfRefusalsDoesNotFloodTheLog(t *testing.T) {
+func TestRefusalLoggingIsRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		to := slog.New(slog.NewTextHandler(&log, nil))

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestARightPasswordIsNotHashedAgainForAWhile(t *testing.T) {
+func TestVerifiedPasswordIsCached(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := User{Name: "u", PasswordHash: NewPasswordHash(PBKDF2, "right"), HashingAlgorithm: PBKDF2}
 		c := New(Config{User: func(string) (User, bool) { return u, true }})
@@ -35,7 +35,7 @@ func TestARightPasswordIsNotHashedAgainForAWhile(t *testing.T) {
 	})
 }
 
-func TestWhatIsKeptOfAPasswordEndsWithIt(t *testing.T) {
+func TestPasswordChangeInvalidatesTheCache(t *testing.T) {
 	first := User{Name: "u", PasswordHash: NewPasswordHash(SHA512, "old"), HashingAlgorithm: SHA512}
 	for name, next := range map[string]User{
 		"it is changed":       {Name: "u", PasswordHash: NewPasswordHash(SHA512, "new"), HashingAlgorithm: SHA512},

@@ -44,7 +44,7 @@ func write(t testing.TB, s queue.Settings, reason queue.Reason, at time.Time, m 
 }
 
 // Checks field order, field types and the sorting of headers (compatibility row J5).
-func TestTheFirstDeathToTheOctet(t *testing.T) {
+func TestFirstXDeathEncoding(t *testing.T) {
 	m := queue.Message{
 		Exchange: "ex", RoutingKey: "k", TTL: 60 * time.Second,
 		Properties: properties0(t, wire.Properties{
@@ -77,8 +77,8 @@ func TestTheFirstDeathToTheOctet(t *testing.T) {
 	}
 }
 
-// TestDeaths follows one message through several queues.
-func TestDeaths(t *testing.T) {
+// TestXDeathAcrossSeveralQueues follows one message through several queues.
+func TestXDeathAcrossSeveralQueues(t *testing.T) {
 	type entry struct {
 		queue, reason, exchange string
 		count                   int64
@@ -116,7 +116,7 @@ func TestDeaths(t *testing.T) {
 	}
 }
 
-func TestWhatThePublisherSaidOfDeathsCountsNot(t *testing.T) {
+func TestPublisherXDeathIsIgnored(t *testing.T) {
 	forged := []any{wire.Table{"queue": "q", "reason": "rejected", "count": int64(41)}}
 	m := queue.Message{RoutingKey: "k", TTL: queue.NoTTL, Properties: properties0(t, wire.Properties{Headers: wire.Table{"x-death": forged, "x-first-death-queue": "forged", "other": true}})}
 	headers := parsed(t, write(t, queue.Settings{Name: "q", DeadLetters: true}, queue.Rejected, died, m).Message.Properties).Headers
@@ -184,7 +184,7 @@ func TestCycles(t *testing.T) {
 	}
 }
 
-func TestADeathTooManyLeavesOutTheOldest(t *testing.T) {
+func TestFullXDeathDropsTheOldestEntry(t *testing.T) {
 	m := queue.Message{RoutingKey: "k", TTL: queue.NoTTL, Properties: []byte{0, 0}}
 	for i := range maxDeaths + 5 {
 		l := write(t, queue.Settings{Name: strings.Repeat("q", i+1), DeadLetters: true}, queue.MaxLen, died, m)
@@ -195,7 +195,7 @@ func TestADeathTooManyLeavesOutTheOldest(t *testing.T) {
 	}
 }
 
-func TestWaited(t *testing.T) {
+func TestElapsedDelayHeader(t *testing.T) {
 	for _, c := range []struct {
 		ms   int64
 		want string

@@ -145,7 +145,7 @@ func TestADeadLetterGoesToEveryTarget(t *testing.T) {
 	}
 }
 
-func TestADeadLetterThatNobodyWantsIsDropped(t *testing.T) {
+func TestUnroutableDeadLetterIsDropped(t *testing.T) {
 	missing := letters
 	missing.DeadLetterExchange = "missing"
 	for name, c := range map[string]struct {
@@ -193,7 +193,7 @@ func TestADeadLetterMayWaitForARoute(t *testing.T) {
 	}
 }
 
-func TestNothingIsDroppedForWhatTheNodeDoesNotKnowYet(t *testing.T) {
+func TestStaleDefinitionsDoNotDropDeadLetters(t *testing.T) {
 	for name, behind := range map[string]func(*Config, *fakeRoutes){
 		"it has just started": func(c *Config, routes *fakeRoutes) {
 			ready := make(chan struct{})
@@ -219,7 +219,7 @@ func TestNothingIsDroppedForWhatTheNodeDoesNotKnowYet(t *testing.T) {
 	}
 }
 
-func TestNothingIsDroppedWhereTheNodeIsCutOff(t *testing.T) {
+func TestPartitionedNodeDoesNotDropDeadLetters(t *testing.T) {
 	cut := errors.New("no majority")
 	heard := routed(t, &fakeRoutes{}, &fakePublisher{}, letters, expired, 0, func(c *Config) {
 		c.Current = func(context.Context) error { return cut }
@@ -229,7 +229,7 @@ func TestNothingIsDroppedWhereTheNodeIsCutOff(t *testing.T) {
 	}
 }
 
-func TestALetterOfAQueueWithoutADeadLetterExchangeGoesNowhere(t *testing.T) {
+func TestDeadLetterWithoutAnExchangeIsDropped(t *testing.T) {
 	for name, s := range map[string]queue.Settings{
 		"its policy was cleared when letters were pending": {VHost: "/", Name: "q1"},
 		"the key that is left leads somewhere":             {VHost: "/", Name: "q1", HasDeadLetterKey: true, DeadLetterKey: "q2"},
@@ -244,7 +244,7 @@ func TestALetterOfAQueueWithoutADeadLetterExchangeGoesNowhere(t *testing.T) {
 	}
 }
 
-func TestARejectedLetterMayComeBack(t *testing.T) {
+func TestRejectedMessageMayCycleToItsQueue(t *testing.T) {
 	p := &fakePublisher{}
 	rejected := expired
 	rejected.Reason = queue.Rejected
@@ -256,7 +256,7 @@ func TestARejectedLetterMayComeBack(t *testing.T) {
 
 // A dead letter that a target rejects goes back to its source queue for a retry. Targets that already stored it do not
 // get it again.
-func TestALetterForAFullTargetGoesBack(t *testing.T) {
+func TestDeadLetterForAFullTargetIsRetried(t *testing.T) {
 	for name, c := range map[string]struct {
 		avoid, safe []queue.ID
 		to          []queue.ID
@@ -298,7 +298,7 @@ func TestTheDelayOfAModifiedOutcomeAppliesOnce(t *testing.T) {
 	}
 }
 
-func TestADelayedMessageGoesOnWithItsDelayNegated(t *testing.T) {
+func TestDelayedMessageIsRoutedWithItsDelayNegated(t *testing.T) {
 	p := &fakePublisher{}
 	routes := &fakeRoutes{after: []queue.ID{1, 2}}
 	d := leader.Dead{Reason: queue.Expired, Died: died, Message: queue.Message{
@@ -320,7 +320,7 @@ func TestADelayedMessageGoesOnWithItsDelayNegated(t *testing.T) {
 }
 
 // A message that an operator moves gets no new x-death entry and is never dropped.
-func TestAMovedMessageGoesWhereItIsTold(t *testing.T) {
+func TestMovedMessageReachesItsDestination(t *testing.T) {
 	dead := expired
 	dead.Message.Exchange = "x"
 	letter, err := Write(&letters, queue.Rejected, died, &dead.Message)
@@ -364,7 +364,7 @@ func TestADeadLetterMayBeDelayed(t *testing.T) {
 	}
 }
 
-func TestLettersOfAQueueKeepTheirOrder(t *testing.T) {
+func TestDeadLettersFromOneQueueStayInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &fakePublisher{}
 		r := New(Config{Routes: &fakeRoutes{queues: []queue.ID{2}}, Publisher: p, Name: func(queue.ID) (string, bool) { return "", false }})
@@ -387,7 +387,7 @@ func TestLettersOfAQueueKeepTheirOrder(t *testing.T) {
 
 // Unresponsive targets are reported after a while, and again when one of them responds. They delay neither other
 // targets nor later dead letters.
-func TestSilentTargetsHoldUpNothing(t *testing.T) {
+func TestUnresponsiveTargetsDoNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &fakePublisher{awake: make(chan struct{})}
 		routes := &fakeRoutes{queues: []queue.ID{7, 2, 8}}

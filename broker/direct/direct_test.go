@@ -44,7 +44,7 @@ func (r *rig) open(t *testing.T, id *auth.Identity) *Client {
 	return c
 }
 
-func TestWhatIsPublishedIsConfirmedAndCanBeTaken(t *testing.T) {
+func TestPublishIsConfirmedAndCanBeFetched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		c := r.open(t, r.guest)
@@ -79,7 +79,7 @@ func TestWhatIsPublishedIsConfirmedAndCanBeTaken(t *testing.T) {
 	})
 }
 
-func TestRefusalsAreTheBrokers(t *testing.T) {
+func TestBrokerErrorsReachTheCaller(t *testing.T) {
 	r := newRig(t)
 	for name, c := range map[string]struct {
 		do   func(*Client) error
@@ -105,7 +105,7 @@ func TestRefusalsAreTheBrokers(t *testing.T) {
 	}
 }
 
-func TestWhoMayNotMayNotHereEither(t *testing.T) {
+func TestDirectClientEnforcesPermissions(t *testing.T) {
 	r := newRig(t)
 	r.Allow("", "", "")
 	c := r.open(t, r.guest)

@@ -6,7 +6,7 @@ import (
 )
 
 // Each HTTP request that publishes or gets messages opens its own client, so clients must not leak.
-func TestNothingIsLeftOfClients(t *testing.T) {
+func TestClosedClientsDoNotLeak(t *testing.T) {
 	r := newRig(t)
 	heap := func() int64 {
 		runtime.GC()

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-func TestLongAnswersAreCompressedForWhoeverWantsIt(t *testing.T) {
+func TestLongResponsesAreCompressedOnRequest(t *testing.T) {
 	long := strings.Repeat("long ", 100)
 	h := Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/none" {

@@ -125,7 +125,7 @@ func TestScrapes(t *testing.T) {
 }
 
 // An aggregated scrape reads no individual queue, so its cost is independent of the queue count.
-func TestAScrapeOfSumsLooksAtNoQueue(t *testing.T) {
+func TestAggregatedScrapeReadsNoQueue(t *testing.T) {
 	_, cfg := newServer(t)
 	looks := 0
 	cfg.Queues = func(context.Context) []Queue { looks++; return nil }
@@ -146,7 +146,7 @@ func TestAScrapeOfSumsLooksAtNoQueue(t *testing.T) {
 	}
 }
 
-func TestWhereAndWhatIsScrapedCanBeSaid(t *testing.T) {
+func TestPathAndPerObjectAreConfigurable(t *testing.T) {
 	_, cfg := newServer(t)
 	cfg.Path, cfg.PerObject = "/my/metrics", true
 	s, err := New(*cfg)
@@ -173,7 +173,7 @@ func series(body, prefix string) (list []string) {
 	return list
 }
 
-func TestSingleObjects(t *testing.T) {
+func TestPerObjectMetrics(t *testing.T) {
 	s, _ := newServer(t)
 	for _, c := range []struct {
 		path, prefix string
@@ -271,7 +271,7 @@ func TestSingleObjects(t *testing.T) {
 	}
 }
 
-func TestWhoReadsAStreamMayBeBehind(t *testing.T) {
+func TestStreamConsumerLagMetric(t *testing.T) {
 	_, cfg := newServer(t)
 	cfg.Queues = func(context.Context) []Queue {
 		return []Queue{{VHost: "/", Name: "s", Type: stats.Stream, Consumers: 2, Unread: 7}, {VHost: "/", Name: "t", Type: stats.Stream, Consumers: 1}, {VHost: "/", Name: "unread", Type: stats.Stream}}
@@ -320,7 +320,7 @@ func TestNamesOfQueuesAreEscaped(t *testing.T) {
 	}
 }
 
-func TestTheBreakdownOfMemoryIsAllOfIt(t *testing.T) {
+func TestMemoryBreakdownAddsUpToTheTotal(t *testing.T) {
 	s, _ := newServer(t)
 	_, body := get(s, "/metrics/memory-breakdown", "text/plain")
 	if list := series(body, "rabbitmq_memory_"); len(list) != 4 || strings.Contains(body, "_bytes -") {
@@ -329,7 +329,7 @@ func TestTheBreakdownOfMemoryIsAllOfIt(t *testing.T) {
 }
 
 // Warren's own metric names must pass the Prometheus linter. Names taken from RabbitMQ are exempt.
-func TestNamesFollowTheRules(t *testing.T) {
+func TestMetricNamesPassTheLinter(t *testing.T) {
 	s, _ := newServer(t)
 	problems, err := testutil.GatherAndLint(gatherer(s.aggregated))
 	if err != nil {
@@ -363,7 +363,7 @@ func TestProbes(t *testing.T) {
 	}
 }
 
-func TestAGuardIsBeforeMetricsAndNotBeforeProbes(t *testing.T) {
+func TestGuardProtectsMetricsButNotProbes(t *testing.T) {
 	_, cfg := newServer(t)
 	cfg.Guard = func(http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-func TestMessagesCountAtALeaderThatHasNoClientsOfTheirVHost(t *testing.T) {
+func TestVHostWithoutLocalClientsIsSampled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, t.Context(), 1)
 		r := observe.New(observe.Config{

@@ -130,7 +130,7 @@ func TestQueuesAreSampledEachSecond(t *testing.T) {
 
 // When leadership moves between newly started nodes, their samples add up to the true length at all times, even while
 // there is no leader.
-func TestWhatSeveralNodesHaveLedIsCountedOnce(t *testing.T) {
+func TestMessagesAreCountedOnceAcrossLeaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, t.Context(), 1)
 		g.publish(1, 1000)
@@ -187,7 +187,7 @@ func TestWhatSeveralNodesHaveLedIsCountedOnce(t *testing.T) {
 }
 
 // Gaining or losing a group does not affect rates. Only client activity does.
-func TestAChangeOfLeadersIsNoRate(t *testing.T) {
+func TestLeaderChangeDoesNotAffectRates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, t.Context(), 1)
 		g.publish(1, 1000)
@@ -238,7 +238,7 @@ func TestAChangeOfLeadersIsNoRate(t *testing.T) {
 
 // When a node regains a queue, messages published under other leaders do not affect its rates, even if old samples
 // remain.
-func TestAQueueThatComesBackHasNoRate(t *testing.T) {
+func TestRegainedLeadershipDoesNotAffectQueueRates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, t.Context(), 1)
 		var leads atomic.Pointer[leader.Engine]
@@ -275,7 +275,7 @@ func TestAQueueThatComesBackHasNoRate(t *testing.T) {
 }
 
 // In-memory queues report no disk writes.
-func TestColumnsOfTheDiskLeaveOutQueuesInMemory(t *testing.T) {
+func TestDiskColumnsOmitInMemoryQueues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
@@ -314,7 +314,7 @@ func (l tardy) Message(ref queue.Ref) (queue.Message, bool, error) {
 }
 
 // The time limit for reading head messages covers all groups together, because other nodes time out after 2 s.
-func TestFirstMessagesAreReadForASecondAtMost(t *testing.T) {
+func TestHeadMessageReadsStopAfterOneSecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
@@ -343,7 +343,7 @@ func TestFirstMessagesAreReadForASecondAtMost(t *testing.T) {
 	})
 }
 
-func TestWhatIsCountedOfADeletedVirtualHostGoes(t *testing.T) {
+func TestDeletedVHostCountersAreDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var node stats.Node
 		node.VHosts.Of("stays").Disk.Writes.Add(1)

@@ -59,7 +59,7 @@ func TestMatch(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoExpressionIsRefused(t *testing.T) {
+func TestInvalidExpressionIsRejected(t *testing.T) {
 	for _, pattern := range []string{"(", ")", "a(b", "[a", "*", "a**b(?!c)", "(?<=a", `\`, "a{2,1}", "[b-a]", "(?y)", `(?!\k)`, `(?!a)\x{6`, `(?x)[:alpha:]`, `(?x)(a)\2`, "[[:nothing:]]", strings.Repeat("(", 200)} {
 		_, err := Compile(pattern)
 		if fault := (*Error)(nil); !errors.As(err, &fault) || fault.Text == "" || fault.At > len(pattern) {
@@ -68,7 +68,7 @@ func TestWhatIsNoExpressionIsRefused(t *testing.T) {
 	}
 }
 
-func TestAMatchThatWouldTakeForEverDoesNot(t *testing.T) {
+func TestBacktrackingIsBounded(t *testing.T) {
 	name := strings.Repeat("a", 255)
 	for _, pattern := range []string{`^(a+)+(?!a)b`, `(?!x)(a|aa)+$b`, `^(a*)*\1b`, `(?<=(a+)+)b`, `(?!b)((a{0,65535}){0,65535}){0,65535}b`} {
 		p, err := Compile(pattern)

@@ -47,7 +47,7 @@ func TestMatch(t *testing.T) {
 }
 
 // Every node must select the same policy.
-func TestTheOrderOfPoliciesMeansNothing(t *testing.T) {
+func TestMatchIsIndependentOfPolicyOrder(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 500 {
 		var policies []*Policy

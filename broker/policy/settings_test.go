@@ -143,7 +143,7 @@ func TestAlternate(t *testing.T) {
 }
 
 // Adding an argument or a policy can only lower a queue's limits.
-func TestNobodyLiftsALimit(t *testing.T) {
+func TestAddedSettingsNeverRaiseALimit(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	names := []string{"message-ttl", "expires", "max-length", "max-length-bytes", "delivery-limit"}
 	limits := func(s queue.Settings) []queue.Limit {

@@ -3,7 +3,7 @@ package policy
 import "testing"
 
 // The expected values are the output of io:format("~tp", [X]) in Erlang.
-func TestValuesAreWrittenAsErlangDoes(t *testing.T) {
+func TestValuesAreFormattedAsErlangTerms(t *testing.T) {
 	for _, c := range []struct{ got, want string }{
 		{Term("a"), `<<"a">>`},
 		{Term(`a"b\c`), `<<"a\"b\\c">>`},

@@ -48,7 +48,7 @@ func equalMessages(a, b *Message) bool {
 }
 
 // One Builder is reused for several random batches.
-func TestABatchGivesBackWhatWasAdded(t *testing.T) {
+func TestPublishBatchRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var b Builder
 		for range rapid.IntRange(1, 3).Draw(t, "batches") {
@@ -121,7 +121,7 @@ func checkBatch(t *rapid.T, b *Builder, batch []byte, messages []Message, sets [
 	}
 }
 
-func TestMessagesJoinASectionOnlyWhenNoQueueIsOvertaken(t *testing.T) {
+func TestSectionsPreservePerQueueOrder(t *testing.T) {
 	cases := []struct {
 		name string
 		sets [][]ID
@@ -158,7 +158,7 @@ func TestMessagesJoinASectionOnlyWhenNoQueueIsOvertaken(t *testing.T) {
 	}
 }
 
-func TestSectionsTellTTLAndPriority(t *testing.T) {
+func TestSectionsFlagTTLAndPriority(t *testing.T) {
 	var b Builder
 	b.Add([]ID{1}, &Message{TTL: NoTTL, Body: []byte("abc")})
 	b.Add([]ID{1}, &Message{TTL: 0, Body: []byte("de")})
@@ -179,7 +179,7 @@ func TestSectionsTellTTLAndPriority(t *testing.T) {
 }
 
 // The log caches batches, so a small batch must not keep a large buffer alive.
-func TestASmallBatchLeavesTheLargeBuffer(t *testing.T) {
+func TestSmallBatchDoesNotRetainALargeBuffer(t *testing.T) {
 	var b Builder
 	for range 3 {
 		b.Add([]ID{1}, &Message{Body: make([]byte, 200<<10), TTL: NoTTL})
@@ -191,7 +191,7 @@ func TestASmallBatchLeavesTheLargeBuffer(t *testing.T) {
 	}
 }
 
-func TestCommandsComeBackAsTheyWere(t *testing.T) {
+func TestControlBatchRoundTrip(t *testing.T) {
 	id := rapid.Custom(func(t *rapid.T) ID { return ID(rapid.Uint64Range(1, math.MaxUint64).Draw(t, "id")) })
 	number := rapid.OneOf(rapid.Uint64(), rapid.Uint64Range(0, 70_000))
 	ranges := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) Range { return Range{number.Draw(t, "first"), number.Draw(t, "last")} }), 0, 6)
@@ -285,7 +285,7 @@ func TestSettingsKeepFieldsOfNewerVersions(t *testing.T) {
 	}
 }
 
-func TestEncodingsOfANewerVersionAreNamedSo(t *testing.T) {
+func TestNewerEncodingsReturnErrVersion(t *testing.T) {
 	batch := EncodeCommands(Forget{1})
 	batch[0]++
 	if _, err := Decode(batch); !errors.Is(err, ErrVersion) {
@@ -301,7 +301,7 @@ func TestEncodingsOfANewerVersionAreNamedSo(t *testing.T) {
 	}
 }
 
-func TestVerifyFindsWhatDecodeDoesNotRead(t *testing.T) {
+func TestVerifyDetectsCorruptionThatDecodeSkips(t *testing.T) {
 	build := func() []byte {
 		var b Builder
 		for range 3 {

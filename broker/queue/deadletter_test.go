@@ -90,7 +90,7 @@ var (
 	withDead = Settings{Name: "q", DeadLetters: true}
 )
 
-func TestWhatDiesOfWhat(t *testing.T) {
+func TestDeadLetterReasons(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		settings Settings
@@ -200,7 +200,7 @@ func TestTheDeliveryLimit(t *testing.T) {
 	}
 }
 
-func TestAFullQueueRefuses(t *testing.T) {
+func TestFullQueueRejectsPublishes(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		settings Settings
@@ -247,7 +247,7 @@ func TestAFullQueueRefuses(t *testing.T) {
 }
 
 // In a reject-publish queue, dead letters that wait for a full target count toward the limit like ready messages.
-func TestWaitingDeadLettersCount(t *testing.T) {
+func TestPendingDeadLettersCountTowardLimits(t *testing.T) {
 	for name, s := range map[string]Settings{
 		"by messages": {Overflow: RejectPublish, DeadLetters: true, MaxLength: Limit{true, 3}},
 		"by bytes":    {Overflow: RejectPublish, DeadLetters: true, MaxLengthBytes: Limit{true, 6}},
@@ -279,7 +279,7 @@ func TestWaitingDeadLettersCount(t *testing.T) {
 }
 
 // A drop-head queue accepts publishes until its pending dead letters reach both its limit and deadLettersFloor.
-func TestWaitingDeadLettersAreBoundedWhereTheHeadIsDropped(t *testing.T) {
+func TestPendingDeadLettersAreBoundedWithDropHead(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		limit Limit
@@ -312,7 +312,7 @@ func TestWaitingDeadLettersAreBoundedWhereTheHeadIsDropped(t *testing.T) {
 }
 
 // The backlog in a chain of dead-lettering queues is bounded, and the bound grows with a message's hop count.
-func TestLettersOfOtherQueuesAreBounded(t *testing.T) {
+func TestDeadLetterChainsAreBounded(t *testing.T) {
 	for name, s := range map[string]Settings{
 		"that drops its head": {DeadLetters: true, MaxLength: Limit{true, 10}},
 		"that refuses":        {DeadLetters: true, MaxLength: Limit{true, deadLettersFloor}, Overflow: RejectPublish},
@@ -338,7 +338,7 @@ func TestLettersOfOtherQueuesAreBounded(t *testing.T) {
 
 // Dead letters from reject-publish-dlx are bounded too. A dead-lettered or delayed message that another queue forwards
 // is dead-lettered only once.
-func TestRefusedLettersAreBounded(t *testing.T) {
+func TestRejectPublishDLXBacklogIsBounded(t *testing.T) {
 	g := newGroup(t)
 	g.do(Configure{1, Settings{Overflow: RejectPublishDLX, DeadLetters: true, MaxLength: Limit{true, 2}}})
 	g.publish(q1, "a", "b")
@@ -432,7 +432,7 @@ func TestPrioritiesAreCapped(t *testing.T) {
 
 // An explicit priority 0 differs from no priority when the queue has a default priority. Some clients always send 0,
 // and that alone must not enable priority ordering.
-func TestPriorityOfMessagesWithoutOne(t *testing.T) {
+func TestDefaultMessagePriority(t *testing.T) {
 	g := newGroup(t)
 	g.do(Configure{1, Settings{Name: "q", MaxPriority: 31, DefaultPriority: 4}})
 	publish := func(messages ...Message) {
@@ -461,7 +461,7 @@ func TestPriorityOfMessagesWithoutOne(t *testing.T) {
 }
 
 // A queue with a byte limit tracks the size of each message.
-func TestBytesStayExactWhereTheyAreLimited(t *testing.T) {
+func TestByteCountIsExactWithAByteLimit(t *testing.T) {
 	g := newGroup(t)
 	g.do(Configure{1, Settings{Name: "q", MaxLengthBytes: Limit{true, 1000}, DeliveryLimit: Limit{true, 0}}})
 	g.publish(q1, "1", "333", "22", "55555", "4444")
@@ -482,7 +482,7 @@ func TestBytesStayExactWhereTheyAreLimited(t *testing.T) {
 	}
 }
 
-func TestDeathsOneByOneCostLittleMemory(t *testing.T) {
+func TestIndividualDeadLettersUseLittleMemory(t *testing.T) {
 	const n = 100_000
 	s := backlog(t, n, 100)
 	s.Apply(Entry{Commands: []Command{Configure{1, withDead}}})
@@ -499,7 +499,7 @@ func TestDeathsOneByOneCostLittleMemory(t *testing.T) {
 }
 
 // Measures a backlog with per-message TTLs, before and after it is dead-lettered.
-func TestADeadBacklogCostsLittleMemory(t *testing.T) {
+func TestDeadLetterBacklogUsesLittleMemory(t *testing.T) {
 	const n = 200_000
 	for _, c := range []struct {
 		name       string

@@ -8,7 +8,7 @@ import (
 
 // A new recovery epoch never reuses a sequence number, whether the queue survived or not. Existing messages are
 // unchanged.
-func TestNumbersOfAnotherLifeAreNew(t *testing.T) {
+func TestRecoveryEpochDoesNotReuseSequenceNumbers(t *testing.T) {
 	s := NewState()
 	publish := func(index, seq uint64, to ID, messages int) {
 		t.Helper()
@@ -46,7 +46,7 @@ func TestNumbersOfAnotherLifeAreNew(t *testing.T) {
 }
 
 // Only messages from the lost entries are removed, including those that have since been dead-lettered.
-func TestSettlingFinishesWithEntries(t *testing.T) {
+func TestSettlingRemovesMessagesOfLostEntries(t *testing.T) {
 	s := NewState()
 	s.Apply(decoded(t, 1, time.Unix(1, 0), EncodeCommands(Configure{7, Settings{Name: "q", DeadLetters: true}})))
 	for index := uint64(2); index <= 5; index++ {

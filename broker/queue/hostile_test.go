@@ -91,7 +91,7 @@ func hostileBatches(t testing.TB) map[string][]byte {
 }
 
 // Decoding any batch allocates at most 64 KiB plus 4 times its length, or 20 times for a batch of settings.
-func TestHostileBatchesCostLittle(t *testing.T) {
+func TestMalformedBatchAllocationsAreBounded(t *testing.T) {
 	check := func(name string, batch []byte) {
 		t.Helper()
 		limit := uint64(4*len(batch) + 64<<10)
@@ -123,7 +123,7 @@ func TestHostileBatchesCostLittle(t *testing.T) {
 	}
 }
 
-func TestACutBatchIsRefused(t *testing.T) {
+func TestTruncatedBatchIsRejected(t *testing.T) {
 	for i, batch := range seedBatches() {
 		if err := Verify(batch); err != nil {
 			t.Fatalf("batch %d: %v", i, err)
@@ -143,7 +143,7 @@ func TestACutBatchIsRefused(t *testing.T) {
 }
 
 // Overwrites each offset of a snapshot with huge numbers.
-func TestALyingSnapshotCostsLittle(t *testing.T) {
+func TestCorruptSnapshotAllocationsAreBounded(t *testing.T) {
 	s := seedState(t)
 	s.Apply(Entry{Index: 9, AppendedAt: time.Unix(9, 9)})
 	snapshot := s.AppendSnapshot(nil)

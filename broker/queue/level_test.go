@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-func TestALevelIsTurnedOnAndStays(t *testing.T) {
+func TestEnabledLevelNeverDecreases(t *testing.T) {
 	s := NewState()
 	if s.Level() != level.First {
 		t.Fatalf("a new state is at level %d", s.Level())
@@ -27,7 +27,7 @@ func TestALevelIsTurnedOnAndStays(t *testing.T) {
 }
 
 // Data from a newer version is rejected with an error that names the unsupported level.
-func TestALevelThatIsNotKnownIsRefused(t *testing.T) {
+func TestUnsupportedLevelIsRejected(t *testing.T) {
 	refused := func(err error) {
 		t.Helper()
 		if !errors.Is(err, level.ErrUnknown) || errors.Is(err, ErrMalformed) ||
@@ -54,7 +54,7 @@ func TestALevelThatIsNotKnownIsRefused(t *testing.T) {
 }
 
 // A copy-on-write snapshot keeps the level that was enabled when it was taken.
-func TestAFrozenSnapshotHasItsLevel(t *testing.T) {
+func TestCopyOnWriteSnapshotKeepsItsLevel(t *testing.T) {
 	s := seedState(t)
 	want := s.AppendSnapshot(nil)
 	f := s.Freeze()

@@ -64,7 +64,7 @@ func checkLive(t rapid.TB, s *State, first, last uint64) {
 	}
 }
 
-func TestLiveEntriesAreWhatCanBeRead(t *testing.T) {
+func TestLiveEntriesMatchReadableMessages(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s := &script{t: rt, model: newModel()}
 		a := NewState()
@@ -93,7 +93,7 @@ func TestLiveEntriesAreWhatCanBeRead(t *testing.T) {
 	})
 }
 
-func TestLiveEntriesEnd(t *testing.T) {
+func TestLiveEntriesStopsEarly(t *testing.T) {
 	g := newGroup(t)
 	for range 200 {
 		g.publish([]ID{1, 2}, "a", "b")

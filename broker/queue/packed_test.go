@@ -15,7 +15,7 @@ func smaller(t testing.TB, runs, unpacked int) {
 }
 
 // Messages published one at a time, with distinct timestamps, take only a few bytes each.
-func TestMessagesThatComeAloneCostLittle(t *testing.T) {
+func TestUnbatchedMessagesUseLittleMemory(t *testing.T) {
 	const n = 500_000
 	heap := func() uint64 {
 		var m runtime.MemStats

@@ -42,7 +42,7 @@ func randomCommand(rng *rand.Rand, seq *uint64) []byte {
 	return b.Seal(Session{Incarnation: 1, Epoch: 1}, *seq)
 }
 
-func TestFrozenStateIsWhatItWasWhileTheStateGoesOn(t *testing.T) {
+func TestCopyOnWriteSnapshotIgnoresLaterEntries(t *testing.T) {
 	rng := newRand(t)
 	s, seq, index := NewState(), uint64(0), uint64(0)
 	apply := func() {

@@ -186,9 +186,9 @@ func (h *history) add(rng *rand.Rand, b *Builder, index uint64, n int) {
 	h.failed = append(h.failed, make([]uint32, n)...)
 }
 
-// TestALongHistoryStaysExact runs batches large and small through one queue, with many
+// TestLongHistoryMatchesTheModel runs batches large and small through one queue, with many
 // chunks of runs, and a replica that restarts in the middle.
-func TestALongHistoryStaysExact(t *testing.T) {
+func TestLongHistoryMatchesTheModel(t *testing.T) {
 	for name, settings := range map[string]Settings{
 		"plain": {Name: "q", Quorum: true},
 		"dying": {Name: "q", Quorum: true, DeadLetters: true, DeliveryLimit: Limit{true, 1}},

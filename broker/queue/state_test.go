@@ -7,7 +7,7 @@ import (
 )
 
 // A resent batch gets its original response, including the sealed queues, even after a restart.
-func TestARepeatedBatchIsAnsweredAsBefore(t *testing.T) {
+func TestResentBatchGetsTheSameResponse(t *testing.T) {
 	var b Builder
 	for range 3 {
 		b.Add([]ID{1}, &Message{TTL: NoTTL})
@@ -61,7 +61,7 @@ func TestABatchMayBeRefusedAsAWhole(t *testing.T) {
 }
 
 // Only the leader that made a reservation can release it, and only in the same term.
-func TestMarkIsTakenBackInItsTerm(t *testing.T) {
+func TestMarkIsLoweredOnlyInItsOwnTerm(t *testing.T) {
 	s := NewState()
 	s.Apply(Entry{Index: 1, Commands: []Command{Configure{Queue: 1}}})
 	for i, step := range []struct {

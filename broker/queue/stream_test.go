@@ -15,7 +15,7 @@ func newStream(t *testing.T, s Settings) *group {
 }
 
 // A stream ignores the TTLs and priorities of its messages.
-func TestAStreamsMessagesAreAlike(t *testing.T) {
+func TestStreamIgnoresTTLAndPriority(t *testing.T) {
 	g := newGroup(t)
 	add := func(body string) {
 		g.b.Add(q1, &Message{Body: []byte(body), TTL: time.Millisecond, Priority: 7})
@@ -80,7 +80,7 @@ func TestTheHeadOfAStream(t *testing.T) {
 }
 
 // A segment also ends after headRuns entries, however small they are.
-func TestTheHeadOfManyEntries(t *testing.T) {
+func TestStreamSegmentEntryLimit(t *testing.T) {
 	g := newStream(t, Settings{})
 	q := g.state.Queue(1)
 	for range headRuns {
@@ -116,7 +116,7 @@ func TestSince(t *testing.T) {
 }
 
 // A replica restored from a snapshot equals one that applied every entry.
-func TestStreamsOfReplicasAgree(t *testing.T) {
+func TestStreamReplicasAgree(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 8))
 	for range 200 {
 		g := newGroup(t)

@@ -29,7 +29,7 @@ func preparedState(t testing.TB) *State {
 	return s
 }
 
-func TestPreparedMessagesKeepTheirRoom(t *testing.T) {
+func TestPreparedMessagesReserveQueueCapacity(t *testing.T) {
 	s := preparedState(t)
 	var b Builder
 	b.Add([]ID{1}, &Message{TTL: NoTTL})

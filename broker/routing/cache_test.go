@@ -18,7 +18,7 @@ func (c *Cache) names(f *fixture, exchange, key string) string {
 	return f.names(r.Queues)
 }
 
-func TestCacheNoticesWhatHappensFarAway(t *testing.T) {
+func TestDownstreamChangesInvalidateTheCache(t *testing.T) {
 	f := newFixture(t)
 	c := NewCache(f.table, "/")
 	f.queue("q")
@@ -50,7 +50,7 @@ func TestCacheNoticesWhatHappensFarAway(t *testing.T) {
 	}
 }
 
-func TestCacheKeepsWhatOthersDoNotTouch(t *testing.T) {
+func TestCacheSurvivesUnrelatedChanges(t *testing.T) {
 	f := newFixture(t)
 	c := NewCache(f.table, "/")
 	f.queue("q")

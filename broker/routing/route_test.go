@@ -298,7 +298,7 @@ func TestExchangesOfOtherKinds(t *testing.T) {
 	}
 }
 
-func TestManyExchangesOnOneWay(t *testing.T) {
+func TestRouteThroughManyExchanges(t *testing.T) {
 	f := newFixture(t)
 	f.queue("q")
 	for i := range 100 {

@@ -267,7 +267,7 @@ func TestRecentHistory(t *testing.T) {
 	}
 }
 
-func TestFurtherKeys(t *testing.T) {
+func TestAdditionalRoutingKeys(t *testing.T) {
 	f := newFixture(t)
 	for _, name := range []string{"a", "b", "c"} {
 		f.queue(name)

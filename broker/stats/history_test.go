@@ -8,7 +8,7 @@ import (
 var keepAll = Retention{{1 << 40, 1}}
 
 // A History returns the recorded values, whichever columns change and when.
-func TestAHistoryHasWhatWasNoted(t *testing.T) {
+func TestHistoryReturnsRecordedValues(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	var h History
 	const seconds, width = 400, 5
@@ -35,7 +35,7 @@ func TestAHistoryHasWhatWasNoted(t *testing.T) {
 }
 
 // Old samples are downsampled but stay exact at the end of each step, and the row count is bounded.
-func TestAHistoryForgetsInSteps(t *testing.T) {
+func TestHistoryDownsamplesOldRows(t *testing.T) {
 	keep := Retention{{60, 1}, {600, 10}}
 	var h History
 	const end = 100_000
@@ -59,7 +59,7 @@ func TestAHistoryForgetsInSteps(t *testing.T) {
 	}
 }
 
-func TestRatesAreKnownHoweverCoarseSamplesAre(t *testing.T) {
+func TestRatesWorkWithCoarseRetention(t *testing.T) {
 	for _, keep := range []Retention{{{60, 5}, {3600, 60}}, {{3, 1}}, {{60, 1}}, nil} {
 		var h History
 		for s := range int64(200) {
@@ -101,7 +101,7 @@ func TestRates(t *testing.T) {
 }
 
 // Averages must agree with the samples for as long as they are reported to be valid.
-func TestAveragesAreThoseOfTheSamples(t *testing.T) {
+func TestAveragesMatchTheSamples(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	schema := make(Schema, 3) // the last column never changes
 	var h History

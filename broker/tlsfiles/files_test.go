@@ -23,7 +23,7 @@ func newFiles(t *testing.T, ca *tlstest.CA) tlsfiles.Files {
 	return files
 }
 
-func TestWhatDoesNotFitTogetherIsRefused(t *testing.T) {
+func TestInconsistentTLSSettingsAreRejected(t *testing.T) {
 	good, below := newFiles(t, tlstest.NewCA(t)), -1
 	for name, change := range map[string]func(*tlsfiles.Files){
 		"no certificate":               func(f *tlsfiles.Files) { f.Cert = "" },
@@ -92,7 +92,7 @@ func TestVersionsAndCiphers(t *testing.T) {
 }
 
 // Every TLS 1.2 suite in Go can be selected by the name that the installed OpenSSL uses.
-func TestCipherNamesAreOpenSSLs(t *testing.T) {
+func TestCipherNamesMatchOpenSSL(t *testing.T) {
 	out, err := exec.Command("openssl", "ciphers", "-stdname", "ALL").Output()
 	if errors.Is(err, exec.ErrNotFound) {
 		t.Skip("openssl is not installed")

@@ -30,7 +30,7 @@ func story(changes []Change) []string {
 	return lines
 }
 
-func TestRemovalTakesWhatDependsOnIt(t *testing.T) {
+func TestDeletionCascades(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		setup   []Command
@@ -108,7 +108,7 @@ func TestRemovalTakesWhatDependsOnIt(t *testing.T) {
 	}
 }
 
-func TestAResultKnowsWhatWasAskedFor(t *testing.T) {
+func TestMainReturnsTheRequestedChange(t *testing.T) {
 	top := New()
 	for _, tt := range []struct {
 		command Command
@@ -189,7 +189,7 @@ func checkIndexes(t testing.TB, top *Topology) {
 	}
 }
 
-func TestFinding(t *testing.T) {
+func TestQueueAndExchangeLookups(t *testing.T) {
 	top := world(t)
 	if q, err := top.FindQueue("/", "mine", "conn-1"); err != nil || q.Name != "mine" {
 		t.Errorf("FindQueue by the owner = %v, %v", q, err)

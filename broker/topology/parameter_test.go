@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestParametersGoWithTheirVHost(t *testing.T) {
+func TestParametersAreDeletedWithTheirVHost(t *testing.T) {
 	top := New()
 	apply := func(c Command) error {
 		_, err := top.Apply(c)

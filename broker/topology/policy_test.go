@@ -29,7 +29,7 @@ func effects(changes []Change) (list []string) {
 	return list
 }
 
-func TestPoliciesAreInForceAtOnce(t *testing.T) {
+func TestPoliciesTakeEffectImmediately(t *testing.T) {
 	top := New()
 	must(t, top, durable("q1", nil), durable("q2", Arguments{"x-max-length": int32(3)}), durable("p", nil),
 		exchange("x", Fanout), ofType("own", Fanout, Arguments{"alternate-exchange": "mine"}),
@@ -119,7 +119,7 @@ func TestRefusedPoliciesAndVHosts(t *testing.T) {
 	}
 }
 
-func TestVHostSaysOfItself(t *testing.T) {
+func TestVHostMetadata(t *testing.T) {
 	top := New()
 	def := VHost{Name: "v", Description: "d", Tags: []string{"a", "b"}, DefaultQueueType: "quorum", Protected: true}
 	must(t, top, DeclareVHost{VHost: def})
@@ -163,7 +163,7 @@ func TestHiddenQueues(t *testing.T) {
 }
 
 // The default queue type applies only if RabbitMQ allows the queue's flags for that type (compatibility row E15).
-func TestDefaultQueueTypeOfFlags(t *testing.T) {
+func TestDefaultQueueTypeDependsOnFlags(t *testing.T) {
 	top := New()
 	if _, err := top.Apply(UpdateVHost{VHost{Name: "/", DefaultQueueType: "quorum"}}); err != nil {
 		t.Fatal(err)

@@ -182,8 +182,8 @@ func TestReplicasAgree(t *testing.T) {
 	}
 }
 
-// TestChangesTellEverything replays the changes into a bare set and compares it with the contents.
-func TestChangesTellEverything(t *testing.T) {
+// TestChangesReproduceTheState replays the changes into a bare set and compares it with the contents.
+func TestChangesReproduceTheState(t *testing.T) {
 	r := rand.New(rand.NewPCG(*seed, 7))
 	top := New()
 	seen := make(map[string]bool)

@@ -82,7 +82,7 @@ func TestSameValue(t *testing.T) {
 	}
 }
 
-func TestArgumentsThatAreNone(t *testing.T) {
+func TestUnencodableArgumentsAreRejected(t *testing.T) {
 	deep := Arguments{}
 	for range maxDepth + 1 {
 		deep = Arguments{"a": []any{deep}}
@@ -99,7 +99,7 @@ func TestArgumentsThatAreNone(t *testing.T) {
 	}
 }
 
-func TestDecodeRefuses(t *testing.T) {
+func TestDecodeRejectsInvalidInput(t *testing.T) {
 	good := EncodeCommand(durable("q", Arguments{"a": "b"}))
 	for n := range good {
 		if c, err := DecodeCommand(good[:n]); err == nil {

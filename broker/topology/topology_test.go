@@ -80,7 +80,7 @@ func flagged(c DeclareQueue, change func(*Queue)) DeclareQueue {
 }
 
 // A stream keeps its type and gets stream settings (compatibility row E15).
-func TestAStreamIsAStream(t *testing.T) {
+func TestStreamKeepsItsTypeAndSettings(t *testing.T) {
 	top := world(t)
 	r, err := top.Apply(ofStream(Arguments{"x-max-age": "7D", "x-max-length-bytes": int64(1000), "x-stream-max-segment-size-bytes": int64(100),
 		"x-stream-filter-size-bytes": int32(16), "x-initial-cluster-size": int32(3), "x-queue-leader-locator": "balanced"}))
@@ -100,7 +100,7 @@ func TestAStreamIsAStream(t *testing.T) {
 
 // An argument that the queue type lacks in RabbitMQ is compared only if the existing queue has it (compatibility row
 // E2).
-func TestArgumentsThatTheTypeDoesNotKnowMayComeLater(t *testing.T) {
+func TestRedeclareMayAddArgumentsUnknownToTheQueueType(t *testing.T) {
 	top := world(t)
 	for _, c := range []struct {
 		name            string
@@ -298,7 +298,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-func TestAcceptedAndUnchanged(t *testing.T) {
+func TestNoOpCommandsSucceed(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		command Command
@@ -344,7 +344,7 @@ func TestAcceptedAndUnchanged(t *testing.T) {
 }
 
 // RabbitMQ 4.3 validates the retry settings only in policies.
-func TestRetriesAreNotChecked(t *testing.T) {
+func TestRetryArgumentsAreNotValidated(t *testing.T) {
 	must(t, New(), durable("q", Arguments{"x-queue-type": "quorum", "x-delivery-limit": "many", "x-delayed-retry-type": "often", "x-delayed-retry-min": int32(-1), "x-delayed-retry-max": true}))
 }
 
@@ -395,7 +395,7 @@ func TestServerNamedQueue(t *testing.T) {
 	}
 }
 
-func TestQueueIDsAreNeverGivenTwice(t *testing.T) {
+func TestQueueIDsAreNeverReused(t *testing.T) {
 	top := New()
 	first := must(t, top, durable("q", nil)).Queue.ID
 	must(t, top, DeleteQueue{VHost: "/", Name: "q"})

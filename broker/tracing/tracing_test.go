@@ -128,7 +128,7 @@ func TestSpansJoinTheTraceOfTheirMessage(t *testing.T) {
 }
 
 // If the collector is unreachable, spans are dropped and publishing continues.
-func TestSpansThatNobodyTakesAreDropped(t *testing.T) {
+func TestSpansAreDroppedWithoutACollector(t *testing.T) {
 	tracer := newTracer(t, "http://127.0.0.1:1")
 	var b broker
 	m := testMessage(sampled)
@@ -145,7 +145,7 @@ func TestSpansThatNobodyTakesAreDropped(t *testing.T) {
 	}
 }
 
-func TestParents(t *testing.T) {
+func TestParseTraceparent(t *testing.T) {
 	for s, want := range map[string]bool{
 		sampled:                       true,
 		"01" + sampled[2:] + "-later": true,

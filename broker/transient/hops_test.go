@@ -110,7 +110,7 @@ func (n *nodes) check() {
 }
 
 // When the target node's memory is full, dead letters stay on their source node, which then blocks its publishers.
-func TestLettersOutOfAnothersMemoryAreBounded(t *testing.T) {
+func TestDeadLettersFromAnotherNodeAreBounded(t *testing.T) {
 	n := newNodes(t, []int{0, 1}, map[queue.ID]queue.ID{1: 2})
 	total := 0
 	for range 20 {
@@ -128,7 +128,7 @@ func TestLettersOutOfAnothersMemoryAreBounded(t *testing.T) {
 }
 
 // Full nodes whose queues dead-letter into each other do not deadlock, whether the route is a chain or a cycle.
-func TestFullNodesThatDeadLetterIntoEachOtherGoOn(t *testing.T) {
+func TestDeadLetteringBetweenFullNodesDoesNotDeadlock(t *testing.T) {
 	for name, c := range map[string]struct {
 		homes []int
 		ways  map[queue.ID]queue.ID

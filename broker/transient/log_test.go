@@ -83,7 +83,7 @@ func (w *writer) kept() (bytes uint64, batches int) {
 }
 
 // One unacknowledged message must not keep the rest of its batch, or later batches, in memory.
-func TestAStuckMessageKeepsNothingElse(t *testing.T) {
+func TestUnackedMessageDoesNotPinOthers(t *testing.T) {
 	w := newWriter(t)
 	body := bytes.Repeat([]byte("x"), 8<<10)
 	w.publish([]queue.ID{q1}, []byte("stuck"), body, body)
@@ -103,7 +103,7 @@ func TestAStuckMessageKeepsNothingElse(t *testing.T) {
 }
 
 // A consumed, expired, purged or deleted backlog frees its memory without further publishes.
-func TestABacklogThatIsGoneKeepsNothing(t *testing.T) {
+func TestRemovedBacklogFreesItsMemory(t *testing.T) {
 	body := bytes.Repeat([]byte("x"), 8<<10)
 	const n = 4_000 // 32 MiB
 	for name, end := range map[string]func(*writer){
@@ -163,7 +163,7 @@ func TestSweepKeepsEveryLiveMessage(t *testing.T) {
 
 // Memory is also reclaimed from messages removed without a settlement: rejected publishes and those over the delivery
 // limit.
-func TestWhatDiedUnsettledMakesRoom(t *testing.T) {
+func TestDroppedMessagesFreeMemory(t *testing.T) {
 	for name, c := range map[string]struct {
 		settings queue.Settings
 		end      queue.Command
@@ -185,7 +185,7 @@ func TestWhatDiedUnsettledMakesRoom(t *testing.T) {
 }
 
 // Dead letters hold their memory until their targets store them. Publishing them must not wait for that memory.
-func TestDeadLettersKeepTheirRoomAndFindSome(t *testing.T) {
+func TestDeadLettersCanMoveWithinAFullLog(t *testing.T) {
 	log := NewLog(1<<20, func([]queue.ID) {})
 	w := &writer{t: t, log: log}
 	w.control(queue.Configure{Queue: q1, Settings: queue.Settings{Name: "q", DeadLetters: true}}, queue.Configure{Queue: q2})
@@ -242,7 +242,7 @@ func TestDeadLettersKeepTheirRoomAndFindSome(t *testing.T) {
 }
 
 // A sweep keeps both the live messages and the dead letters of a batch.
-func TestSweepKeepsDeadLettersAmongTheLiving(t *testing.T) {
+func TestSweepKeepsDeadLettersAndLiveMessages(t *testing.T) {
 	w := newWriter(t)
 	w.control(queue.Configure{Queue: q1, Settings: queue.Settings{Name: "q", DeadLetters: true}})
 	pad := bytes.Repeat([]byte("."), 4<<10)
@@ -298,7 +298,7 @@ func TestAMalformedBatchIsRefused(t *testing.T) {
 
 // At the memory limit, publishes wait in order until settlements free space. Nothing is lost, and other commands do not
 // wait.
-func TestPublishesWaitForRoom(t *testing.T) {
+func TestPublishesWaitForMemory(t *testing.T) {
 	log := NewLog(1<<20, func([]queue.ID) {})
 	w := &writer{t: t, log: log}
 	w.control(queue.Configure{Queue: q1})

@@ -9,7 +9,7 @@ import (
 )
 
 // Deleting a queue frees the memory of its pending dead letters for waiting publishers.
-func TestForgottenLettersMakeRoom(t *testing.T) {
+func TestQueueDeletionFreesDeadLetterMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := NewLog(1<<20, func([]queue.ID) {})
 		propose := func(batch []byte) (done *bool) {
@@ -43,7 +43,7 @@ func TestForgottenLettersMakeRoom(t *testing.T) {
 
 // Dead letters that fan out to more and more queues in the same log are eventually rejected, and stay in their source
 // queue.
-func TestLettersThatMultiplyAreBounded(t *testing.T) {
+func TestDeadLetterFanOutIsBounded(t *testing.T) {
 	l := NewLog(1<<20, func([]queue.ID) {})
 	refused := 0
 	for i := range uint64(1000) {

@@ -72,7 +72,7 @@ func TestPropertiesInEveryCombination(t *testing.T) {
 	}
 }
 
-func TestPropertiesThatAreEmptyStay(t *testing.T) {
+func TestEmptyPropertiesArePreserved(t *testing.T) {
 	want := Properties{Present: HasContentType | HasHeaders | HasPriority | HasTimestamp | HasUserID, Timestamp: time.Unix(0, 0).UTC()}
 	raw := mustProperties(t, want)
 	if got, err := ParseProperties(raw); err != nil || !reflect.DeepEqual(got, want) {

@@ -30,7 +30,7 @@ func TestReplyText(t *testing.T) {
 	}
 }
 
-func TestErrorCloses(t *testing.T) {
+func TestErrorCloseMethod(t *testing.T) {
 	tests := []struct {
 		name       string
 		code       uint16

@@ -37,7 +37,7 @@ func golden(t testing.TB) map[string][][]byte {
 	return files
 }
 
-func TestGoldenFramesComeBack(t *testing.T) {
+func TestGoldenFramesRoundTrip(t *testing.T) {
 	for name, frames := range golden(t) {
 		t.Run(name, func(t *testing.T) {
 			if strings.HasSuffix(name, "-protocol-header") {

@@ -44,7 +44,7 @@ func fillRandom(rng *rand.Rand, m Method) {
 	}
 }
 
-func TestMethodsComeBack(t *testing.T) {
+func TestMethodsRoundTrip(t *testing.T) {
 	all := allMethods()
 	if len(all) != 66 {
 		t.Errorf("%d methods, want 66: the 64 of the extended specification, access.request and its answer", len(all))
@@ -67,7 +67,7 @@ func TestMethodsComeBack(t *testing.T) {
 	}
 }
 
-func TestMethodsKnowThemselves(t *testing.T) {
+func TestMethodIDsAndNames(t *testing.T) {
 	seen := map[string]bool{}
 	for _, m := range allMethods() {
 		class, method := m.ID()
@@ -137,7 +137,7 @@ func TestAppendMethodFrameNeverBreaksAFrame(t *testing.T) {
 	}
 }
 
-func TestHotMethodsAreTheGeneratedOnes(t *testing.T) {
+func TestHotPathCodecsMatchGeneratedCode(t *testing.T) {
 	deliver := &BasicDeliver{ConsumerTag: "ctag", DeliveryTag: 1 << 40, Redelivered: true, Exchange: "e", RoutingKey: "k"}
 	tests := []struct {
 		name      string

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestHeadersChangeInTheirPlaces(t *testing.T) {
+func TestHeadersAreEditedInPlace(t *testing.T) {
 	raw := append([]byte{0xb1, 0x80, 1, 't'}, // content type, headers, delivery mode, expiration, message id
 		0, 0, 0, 16, 1, 'z', 'S', 0, 0, 0, 1, 'x', 1, 'b', 't', 7, 1, 'a', 'V', 0, 'V')
 	raw[7] = byte(len(raw) - 8)
@@ -26,7 +26,7 @@ func TestHeadersChangeInTheirPlaces(t *testing.T) {
 	}
 }
 
-func TestReplyToChangesInItsPlace(t *testing.T) {
+func TestReplyToIsEditedInPlace(t *testing.T) {
 	raw := []byte{0x07, 0x80, 1, 'c', 1, 'r', 1, '9', 1, 'i'} // correlation id, reply-to, expiration, message id
 	p, err := SplitProperties(raw)
 	if err != nil {

@@ -82,7 +82,7 @@ func TestReaderReads(t *testing.T) {
 	}
 }
 
-func TestPeekLeavesTheFrame(t *testing.T) {
+func TestPeekDoesNotConsumeTheFrame(t *testing.T) {
 	in := AppendMethodFrame(nil, 7, &TxCommit{})
 	in = AppendFrame(in, FrameBody, 2, []byte("body"))
 	in = AppendFrame(in, FrameMethod, 3, []byte{0, 10}) // too short for its ids
@@ -105,7 +105,7 @@ func TestPeekLeavesTheFrame(t *testing.T) {
 	}
 }
 
-func TestReaderEnds(t *testing.T) {
+func TestReaderAtEndOfInput(t *testing.T) {
 	frame := AppendFrame(nil, FrameBody, 1, []byte("body"))
 	for n := range frame {
 		want := io.ErrUnexpectedEOF
@@ -128,7 +128,7 @@ type silent struct{}
 
 func (silent) Read([]byte) (int, error) { return 0, nil }
 
-func TestReaderReadsGreetingAndWhatFollows(t *testing.T) {
+func TestReaderReadsGreetingThenFrames(t *testing.T) {
 	r := NewReader(strings.NewReader(ProtocolHeader+string(AppendHeartbeat(nil))), 4096)
 	if h, err := r.ReadGreeting(); err != nil || string(h[:]) != ProtocolHeader {
 		t.Fatalf("ReadGreeting = %q, %v", h, err)
@@ -141,7 +141,7 @@ func TestReaderReadsGreetingAndWhatFollows(t *testing.T) {
 	}
 }
 
-func TestReaderAllocatesForWhatCame(t *testing.T) {
+func TestReaderAllocatesOnlyForReceivedBytes(t *testing.T) {
 	r := NewReader(strings.NewReader("\x03\x00\x01\x3f\xff\xff\xff"+strings.Repeat("x", 1000)), 1<<30)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestATableTakenApartAndPutTogetherIsTheSame(t *testing.T) {
+func TestSplitAndJoinTableRoundTrip(t *testing.T) {
 	table := []byte{0, 0, 0, 24, 1, 'b', 'S', 0, 0, 0, 1, 'x', 1, 'a', 'L', 0, 0, 0, 0, 0, 0, 0, 1, 1, 'b', 'V', 0, 'V'}
 	entries, err := SplitTable(table)
 	if err != nil || len(entries) != 4 || entries[0].Key != "b" || entries[1].Key != "a" || entries[2].Key != "b" || entries[3].Key != "" {

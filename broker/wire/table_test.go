@@ -148,7 +148,7 @@ func rawNested(depth int) []byte {
 	return append([]byte{0, 0, byte(len(b) >> 8), byte(len(b))}, b...)
 }
 
-func TestTableRefusesWhatIsTooMuch(t *testing.T) {
+func TestOversizedTablesAreRejected(t *testing.T) {
 	voids := func(n int) []byte { // n entries without values
 		var b []byte
 		for i := range n {
@@ -194,7 +194,7 @@ func TestTableIsDeterministic(t *testing.T) {
 	}
 }
 
-func TestTableKeepsOddNumbers(t *testing.T) {
+func TestTablePreservesUnusualNumbers(t *testing.T) {
 	for _, v := range []any{math.Float64frombits(0x7ff0000000000001), float32(math.NaN()), math.Inf(-1), time.Unix(math.MinInt64, 0).UTC()} {
 		first := mustTable(t, Table{"k": v})
 		back, err := ParseTable(first)

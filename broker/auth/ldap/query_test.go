@@ -40,7 +40,7 @@ func (d *tree) Search(r *goldap.SearchRequest) (*goldap.SearchResult, error) {
 	return found, nil
 }
 
-func TestB12QueriesAnswerAsRabbitMQs(t *testing.T) {
+func TestB12QueryResultsMatchRabbitMQ(t *testing.T) {
 	const anna = "cn=anna,dc=d"
 	d := &tree{entries: map[string]map[string][]string{
 		"dc=d":                 {},
@@ -111,7 +111,7 @@ func TestB12QueriesAnswerAsRabbitMQs(t *testing.T) {
 	}
 }
 
-func TestNoQueries(t *testing.T) {
+func TestInvalidLDAPQueriesAreRejected(t *testing.T) {
 	for text, want := range map[string]string{
 		"": "unexpected end of the Erlang term", "{constant, true": "unexpected end of the Erlang term", `{exists, "a`: "unexpected end of the Erlang term",
 		"true": "true is not a valid LDAP query", "{constant}": "{constant} is not a valid LDAP query", "{constant, yes}": "{constant, yes} is not a valid LDAP query", "{maybe, true}": "{maybe, true} is not a valid LDAP query",
@@ -135,7 +135,7 @@ func TestNoQueries(t *testing.T) {
 }
 
 // A user name cannot inject DN components, variables or filters.
-func TestNamesOfClientsAreValues(t *testing.T) {
+func TestUserNamesAreEscaped(t *testing.T) {
 	for _, tt := range []struct{ pattern, user, want string }{
 		{"cn=${username},dc=d", "anna,ou=chiefs", `cn=anna\,ou=chiefs,dc=d`},
 		{"cn=${username},dc=d", "${ad_user}", "cn=${ad_user},dc=d"},

@@ -111,7 +111,7 @@ func backend(t *testing.T, cfg Config) *Backend {
 	return b
 }
 
-func TestB11TokensLogIn(t *testing.T) {
+func TestB11TokenLogin(t *testing.T) {
 	p := newProvider(t)
 	b := backend(t, p.config())
 	for id, method := range map[string]jwt.SigningMethod{"rsa": jwt.SigningMethodRS256, "ec": jwt.SigningMethodES256, "ed": jwt.SigningMethodEdDSA} {
@@ -141,7 +141,7 @@ func TestB11TokensLogIn(t *testing.T) {
 	}
 }
 
-func TestB11ScopesGrantRights(t *testing.T) {
+func TestB11ScopesGrantPermissions(t *testing.T) {
 	p := newProvider(t)
 	account, err := backend(t, p.config()).Authenticate(t.Context(), auth.Credentials{Password: p.sign(t, jwt.SigningMethodES256, "ec", p.keys["ec"], nil)})
 	if err != nil {
@@ -171,7 +171,7 @@ func TestB11ScopesGrantRights(t *testing.T) {
 	}
 }
 
-func TestB11KeysThatAreGiven(t *testing.T) {
+func TestB11StaticSigningKeys(t *testing.T) {
 	p := newProvider(t)
 	public, err := x509.MarshalPKIXPublicKey(p.keys["ec"].Public())
 	if err != nil {
@@ -258,7 +258,7 @@ func TestB11AliasesAndVariables(t *testing.T) {
 }
 
 // The audience selects the resource server, and only that server's provider may sign the token.
-func TestB11EachNameOfTheBrokerHasItsProvider(t *testing.T) {
+func TestB11EachResourceServerHasItsOwnProvider(t *testing.T) {
 	here, there := newProvider(t), newProvider(t)
 	b := backend(t, Config{
 		Servers: []Server{
@@ -294,7 +294,7 @@ func TestB11EachNameOfTheBrokerHasItsProvider(t *testing.T) {
 	}
 }
 
-func TestB11TokensMayHaveNoEndWhereNobodyWantsOne(t *testing.T) {
+func TestB11TokenExpiryCanBeOptional(t *testing.T) {
 	p := newProvider(t)
 	for _, endless := range []bool{false, true} {
 		cfg := p.config()
@@ -351,7 +351,7 @@ func TestB11RichAuthorizationRequests(t *testing.T) {
 	}
 }
 
-func TestB11ScopesOfExpressions(t *testing.T) {
+func TestB11RegularExpressionScopes(t *testing.T) {
 	p := newProvider(t)
 	cfg := p.config()
 	cfg.Servers[0].Expressions = true
@@ -377,7 +377,7 @@ func TestB11ScopesOfExpressions(t *testing.T) {
 	}
 }
 
-func TestMetadataAreWhereTheProviderHasThem(t *testing.T) {
+func TestProviderMetadataURL(t *testing.T) {
 	for _, tt := range []struct {
 		p    Provider
 		want string
@@ -392,7 +392,7 @@ func TestMetadataAreWhereTheProviderHasThem(t *testing.T) {
 }
 
 // Tokens with unknown keys cause few fetches, yet a rotated key is found immediately.
-func TestB11KeysAreLookedForNowAndThen(t *testing.T) {
+func TestB11KeyFetchesAreRateLimited(t *testing.T) {
 	p := newProvider(t)
 	synctest.Test(t, func(t *testing.T) {
 		b := backend(t, p.config())
@@ -424,7 +424,7 @@ func TestB11KeysAreLookedForNowAndThen(t *testing.T) {
 }
 
 // A verified token is cached, but not beyond its expiry time.
-func TestB11ATokenIsCheckedNowAndThen(t *testing.T) {
+func TestB11VerifiedTokensAreCached(t *testing.T) {
 	p := newProvider(t)
 	synctest.Test(t, func(t *testing.T) {
 		b := backend(t, p.config())

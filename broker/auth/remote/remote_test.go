@@ -63,7 +63,7 @@ func (s *service) backend(t *testing.T, change func(*Config)) *Backend {
 
 var anna = auth.Credentials{User: "anna", Password: "geheim&", Peer: &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 5}}
 
-func TestB12WhatTheServiceIsAsked(t *testing.T) {
+func TestB12HTTPRequestParameters(t *testing.T) {
 	for _, post := range []bool{false, true} {
 		s := &service{answers: map[string]string{"/user": "allow Management monitoring\n", "/vhost": "allow", "/resource": "Allow", "/topic": " allow "}}
 		account, err := s.backend(t, func(c *Config) { c.Post = post }).Authenticate(t.Context(), anna)
@@ -99,7 +99,7 @@ func TestB12WhatTheServiceIsAsked(t *testing.T) {
 	}
 }
 
-func TestB12WhatRefuses(t *testing.T) {
+func TestB12HTTPLoginDenials(t *testing.T) {
 	for _, tt := range []struct {
 		name, answer string // "-" means 404
 		unavailable  bool
@@ -139,7 +139,7 @@ func TestB12WhatRefuses(t *testing.T) {
 	}
 }
 
-func TestB12RefusalsOfRights(t *testing.T) {
+func TestB12HTTPPermissionDenials(t *testing.T) {
 	s := &service{answers: map[string]string{"/user": "allow", "/vhost": "deny it is full", "/resource": "perhaps"}}
 	for _, disclose := range []bool{false, true} {
 		account, err := s.backend(t, func(c *Config) { c.Disclose = disclose }).Authenticate(t.Context(), anna)

@@ -89,7 +89,7 @@ func TestB18Blocked(t *testing.T) {
 }
 
 // Alarms do not affect consumers, even on a blocked connection (compatibility row B18).
-func TestB18ConsumersGoOn(t *testing.T) {
+func TestB18AlarmsDoNotBlockConsumers(t *testing.T) {
 	withAlarms(t, func(t *testing.T, a *alarms, b *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		c.Consume(1, &wire.BasicConsume{Queue: "roomy"})
 		a.set(b, "short", "low on disk")
@@ -106,7 +106,7 @@ func TestB18ConsumersGoOn(t *testing.T) {
 
 // A client without the connection.blocked capability is blocked silently. A blocked connection still reacts when an
 // operator closes it or its socket closes (compatibility row B18).
-func TestB18BlockedConnectionsEnd(t *testing.T) {
+func TestB18BlockedConnectionsCanBeClosed(t *testing.T) {
 	withAlarms(t, func(t *testing.T, a *alarms, b *coretest.Broker, l *core.Broker, c *amqptest.Client) {
 		a.set(b, "short", "low on disk")
 		go fill(c, 1, "short", 0, 1)

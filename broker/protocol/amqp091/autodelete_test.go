@@ -8,7 +8,7 @@ import (
 )
 
 // An auto-delete queue is deleted before the broker confirms the end of its last consumer, however the consumer ends.
-func TestAutoDeleteComesBeforeTheAnswer(t *testing.T) {
+func TestAutoDeleteCompletesBeforeTheResponse(t *testing.T) {
 	for name, end := range map[string]func(c *amqptest.Client, tag string){
 		"cancel": func(c *amqptest.Client, tag string) {
 			c.Send(1, &wire.BasicCancel{ConsumerTag: tag})

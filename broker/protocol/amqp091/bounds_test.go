@@ -54,7 +54,7 @@ func TestSlowReaderIsDropped(t *testing.T) {
 }
 
 // The broker stops reading from a client that does not read its responses.
-func TestUnreadAnswersAreBounded(t *testing.T) {
+func TestUnreadResponsesAreBounded(t *testing.T) {
 	bubble(t, func(t *testing.T, _ *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		c.Conn.SetDeadline(time.Time{})
 		ask := wire.AppendMethodFrame(nil, 1, &wire.QueueDeclare{Queue: "amq.rabbitmq.reply-to", Passive: true})
@@ -84,7 +84,7 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 }
 
 // If a connection ends while there is no quorum, its exclusive queues are deleted later (compatibility row B24).
-func TestB24OrphansAreBuried(t *testing.T) {
+func TestB24OrphanedExclusiveQueuesAreDeleted(t *testing.T) {
 	bubble(t, func(t *testing.T, b *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		var down atomic.Bool
 		b.OnApply = func(_ context.Context, c topology.Command) error {

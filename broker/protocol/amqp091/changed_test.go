@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-func TestChangesAreTold(t *testing.T) {
+func TestTopologyChangesAreReported(t *testing.T) {
 	var told []string
 	_, c := open(t, func(cfg *amqptest.Config) {
 		cfg.Changed = func(i *core.Info, c topology.Change) { // called before the response is sent

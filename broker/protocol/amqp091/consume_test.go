@@ -267,7 +267,7 @@ func (r releasable) Release(held leader.Answer) {
 	r.Subscription.Release(held)
 }
 
-func TestAChannelLetsGoOfConsumersThatTheBrokerHasEnded(t *testing.T) {
+func TestChannelReleasesConsumersCanceledByTheBroker(t *testing.T) {
 	var released atomic.Int64
 	_, c := open(t, func(cfg *amqptest.Config) { cfg.Queues = releasing{cfg.Queues, &released} })
 	for ended := range int64(3) {
@@ -297,7 +297,7 @@ func (f failingCounts) Counts(ctx context.Context, q queue.ID) (uint64, int, err
 }
 
 // The queue's leader may drop the queue before this node learns of the deletion.
-func TestDeclareOutlivesAQueueThatIsDyingAndThenGone(t *testing.T) {
+func TestDeclareSucceedsDuringQueueDeletion(t *testing.T) {
 	errs := make(chan error, 2)
 	_, c := open(t, func(cfg *amqptest.Config) { cfg.Queues = failingCounts{cfg.Queues, errs} })
 	c.Declare(1, &wire.QueueDeclare{Queue: "q", AutoDelete: true})
@@ -559,7 +559,7 @@ func TestH22RoundRobin(t *testing.T) {
 }
 
 // The broker accepts obsolete methods and unsolicited replies from clients.
-func TestC4Relics(t *testing.T) {
+func TestC4ObsoleteMethods(t *testing.T) {
 	_, c := open(t)
 	c.Send(1, &wire.AccessRequest{Realm: "/data"})
 	if m := amqptest.Expect[*wire.AccessRequestOk](c, 1); m.Ticket != 1 {

@@ -11,7 +11,7 @@ import (
 )
 
 // Client activity is counted on the client's node, by queue type, and the totals are complete after it disconnects.
-func TestWhatClientsDoIsCounted(t *testing.T) {
+func TestClientActivityIsCounted(t *testing.T) {
 	var node stats.Node
 	_, c := open(t, func(cfg *amqptest.Config) { cfg.Stats = &node })
 	c.Declare(1, &wire.QueueDeclare{Queue: "q", Durable: true, Arguments: wire.Table{"x-queue-type": "quorum"}})

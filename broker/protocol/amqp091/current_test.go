@@ -10,7 +10,7 @@ import (
 
 // A lagging node catches up before it rejects an operation, because the client may have seen a declaration or deletion
 // on another node.
-func TestRefusalsAreCurrent(t *testing.T) {
+func TestLaggingNodeCatchesUpBeforeRejecting(t *testing.T) {
 	b, c := open(t)
 	apply := func(list ...topology.Command) {
 		t.Helper()
@@ -62,7 +62,7 @@ func TestRefusalsAreCurrent(t *testing.T) {
 }
 
 // A declaration re-creates a deleted queue even if this node has not seen the deletion yet.
-func TestADeclareFindsNoQueueThatIsGone(t *testing.T) {
+func TestDeclareRecreatesAQueueDeletedElsewhere(t *testing.T) {
 	b, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
 	b.Lag(t)

@@ -189,7 +189,7 @@ func TestA5OpenBeforeCloseOk(t *testing.T) {
 
 // If both sides send connection.close at once, the broker replies and keeps the socket open for the client's close-ok
 // (compatibility row A6).
-func TestA6CloseCrossesClose(t *testing.T) {
+func TestA6SimultaneousConnectionClose(t *testing.T) {
 	_, address := start(t)
 	c := amqptest.Open(t, address)
 	refused := amqptest.Dial(t, address)
@@ -207,7 +207,7 @@ func TestA6CloseCrossesClose(t *testing.T) {
 }
 
 // Both sides close a channel at once (compatibility row A5).
-func TestA5CloseCrossesClose(t *testing.T) {
+func TestA5SimultaneousChannelClose(t *testing.T) {
 	_, c := open(t)
 	c.Send(1, &wire.BasicAck{DeliveryTag: 1}, &wire.ChannelClose{ReplyCode: 200})
 	amqptest.Expect[*wire.ChannelClose](c, 1)
@@ -217,7 +217,7 @@ func TestA5CloseCrossesClose(t *testing.T) {
 }
 
 // A panic in the broker closes only the connection that caused it, as an error would (compatibility row A4).
-func TestA4AFaultInsideEndsOneConnection(t *testing.T) {
+func TestA4PanicClosesOnlyOneConnection(t *testing.T) {
 	b, address := start(t)
 	b.OnPublish = func(_ context.Context, m *queue.Message) error {
 		if string(m.Body) == "bad" {

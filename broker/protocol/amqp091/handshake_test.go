@@ -186,7 +186,7 @@ func TestRefusalIsSentAfterThePenaltyHasPassed(t *testing.T) {
 
 // A failed login is reported immediately if the client supports that, but the socket is held for the full penalty.
 // Other clients can log in meanwhile, even with few handshake slots (compatibility row B5).
-func TestB5GuessingIsSlow(t *testing.T) {
+func TestB5FailedLoginsAreDelayed(t *testing.T) {
 	for name, test := range map[string]struct {
 		properties wire.Table
 		told       bool
@@ -235,7 +235,7 @@ func (l lines) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func TestRefusedClientsAreWarnedOf(t *testing.T) {
+func TestRefusedClientsAreLoggedAsWarnings(t *testing.T) {
 	log := make(lines, 10)
 	_, address := start(t, func(c *amqptest.Config) {
 		c.LoginPenalty, c.Logger = time.Millisecond, slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))

@@ -85,7 +85,7 @@ func TestB17UserAndNodeLimits(t *testing.T) {
 }
 
 // A channel enforces the consumer limit and starts with the default prefetch (compatibility rows H3, H15).
-func TestH3ConsumersOfAChannel(t *testing.T) {
+func TestH3ConsumerLimitAndDefaultPrefetch(t *testing.T) {
 	b, c := open(t, func(c *amqptest.Config) { c.MaxConsumers, c.Prefetch = 2, 3 })
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
 	fill(c, 1, "q", 0, 10)
@@ -187,7 +187,7 @@ func TestK12TopicPermissions(t *testing.T) {
 }
 
 // Renewing a secret cancels the consumers that the client is no longer authorized for (compatibility row B19).
-func TestB19ConsumersAreLookedAtAnew(t *testing.T) {
+func TestB19RenewalReauthorizesConsumers(t *testing.T) {
 	b, c := open(t)
 	for _, name := range []string{"mine", "theirs"} {
 		c.Declare(1, &wire.QueueDeclare{Queue: name})

@@ -69,7 +69,7 @@ func TestI3RefusedPublish(t *testing.T) {
 }
 
 // Rejected publishes do not flood the log.
-func TestAStormOfRefusedPublishesIsLoggedInPart(t *testing.T) {
+func TestRejectedPublishLoggingIsRateLimited(t *testing.T) {
 	const publishes = 1000
 	log := make(lines, 2*publishes)
 	b, c := open(t, func(cfg *amqptest.Config) { cfg.Logger = slog.New(slog.NewTextHandler(log, nil)) })
@@ -135,7 +135,7 @@ func TestA9AssemblyIsBounded(t *testing.T) {
 }
 
 // Partial messages are also limited across connections, and stop counting once they are gone.
-func TestUnfinishedMessagesOfAllConnectionsAreBounded(t *testing.T) {
+func TestPartialMessagesAreBoundedAcrossConnections(t *testing.T) {
 	_, address := start(t, func(c *amqptest.Config) {
 		c.MaxMessageBytes, c.AssemblyBytes, c.AssemblyTotal = 100_000, 100_000, 200_000
 	})
@@ -197,7 +197,7 @@ func TestG9SenderSelectedDistribution(t *testing.T) {
 }
 
 // Backpressure from the Publisher blocks the reader, and shutdown unblocks it (compatibility row G15).
-func TestG15BackPressureEndsWithTheBroker(t *testing.T) {
+func TestG15ShutdownUnblocksPublishers(t *testing.T) {
 	b := coretest.New(t)
 	waiting := make(chan struct{})
 	b.OnPublish = func(ctx context.Context, _ *queue.Message) error {
@@ -225,7 +225,7 @@ func TestG15BackPressureEndsWithTheBroker(t *testing.T) {
 
 // A connection shows the flow state while a publish waits for the queue's leader, unless the wait is brief
 // (compatibility row L2).
-func TestL2FlowControlShows(t *testing.T) {
+func TestL2FlowStateIsReported(t *testing.T) {
 	bubble(t, func(t *testing.T, b *coretest.Broker, l *core.Broker, c *amqptest.Client) {
 		b.OnPublish = func(ctx context.Context, _ *queue.Message) error {
 			wait, began := confirm.WaitOf(ctx), time.Now()
@@ -246,7 +246,7 @@ func TestL2FlowControlShows(t *testing.T) {
 }
 
 // A blocked publish must not delay earlier acknowledgements, because they may free the space it is waiting for.
-func TestAnswersDoNotWaitForThePublishBehindThem(t *testing.T) {
+func TestBlockedPublishDoesNotDelayEarlierAcks(t *testing.T) {
 	bubble(t, func(t *testing.T, b *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		c.Declare(1, &wire.QueueDeclare{Queue: "q"})
 		c.Consume(1, &wire.BasicConsume{Queue: "q"})
@@ -373,7 +373,7 @@ func TestI6Transactions(t *testing.T) {
 
 // A client that publishes and then inspects the queue sees its messages, with or without confirms. The wait for slow
 // publishes is bounded (compatibility row C5).
-func TestC5LooksSeePublishes(t *testing.T) {
+func TestC5ClientSeesItsOwnPublishes(t *testing.T) {
 	bubble(t, func(t *testing.T, b *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		c.Declare(1, &wire.QueueDeclare{Queue: "q"})
 		look := func(want time.Duration) {
@@ -412,7 +412,7 @@ func TestC5LooksSeePublishes(t *testing.T) {
 
 // A client must wait for tx.commit-ok before it uses the channel again. If it does not, nothing is lost (compatibility
 // row I6).
-func TestI6WhoDoesNotAwaitTheCommit(t *testing.T) {
+func TestI6MethodSentBeforeCommitOk(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		channel uint16
@@ -460,7 +460,7 @@ func TestI6WhoDoesNotAwaitTheCommit(t *testing.T) {
 
 // A transaction's acknowledgements are applied before commit-ok. If that fails, the commit is reported as partial
 // (compatibility row I6).
-func TestI6CommitAwaitsItsAnswers(t *testing.T) {
+func TestI6CommitWaitsForItsAcks(t *testing.T) {
 	b := coretest.New(t)
 	var failing atomic.Bool
 	applied := make(chan struct{})

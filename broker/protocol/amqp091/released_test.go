@@ -41,7 +41,7 @@ func (s *farSubscription) Released(context.Context) error {
 
 // A message published after close-ok must not go to the closed channel's consumers. A no-ack consumer would lose it
 // (compatibility row C3).
-func TestC3ConsumersAreGoneWhenTheEndIsTold(t *testing.T) {
+func TestC3ConsumersAreRemovedBeforeCloseOk(t *testing.T) {
 	for name, end := range map[string]func(*amqptest.Client){
 		"channel.close": func(c *amqptest.Client) {
 			c.Send(1, &wire.ChannelClose{ReplyCode: wire.ReplySuccess})

@@ -69,7 +69,7 @@ func TestM2RequestsStayAsTheyWereSent(t *testing.T) {
 	}
 }
 
-func TestM1ReplyConsumerMistakes(t *testing.T) {
+func TestM1ReplyConsumerErrors(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "amq.rabbitmq.reply-to", Passive: true})
 	c.Send(1, &wire.BasicConsume{Queue: "amq.rabbitmq.reply-to"})

@@ -18,7 +18,7 @@ func prefetch(c *amqptest.Client, n uint16, global bool) {
 }
 
 // Streams reject unsupported operations, and other queues reject stream arguments (compatibility rows H8, H16, F5).
-func TestH8WhatStreamsRefuse(t *testing.T) {
+func TestH8InvalidStreamOperations(t *testing.T) {
 	_, address := start(t)
 	offset := func(v any) wire.Table { return wire.Table{"x-stream-offset": v} }
 	for _, test := range []struct {

@@ -136,7 +136,7 @@ func TestH11PrecedenceAndChannelClose(t *testing.T) {
 }
 
 // Handling consumer timeouts does not count as client activity for heartbeats (compatibility row A11).
-func TestA11TimeoutsDoNotHideSilence(t *testing.T) {
+func TestA11ConsumerTimeoutsDoNotMaskMissedHeartbeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := coretest.New(t)
 		ln := newPipeListener()

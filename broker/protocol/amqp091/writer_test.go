@@ -12,7 +12,7 @@ import (
 )
 
 // If the writer retained consumers, they would leak, and every write would get slower with each past consumer.
-func TestAWriterKeepsNoConsumerBeyondAWrite(t *testing.T) {
+func TestWriterDoesNotRetainConsumers(t *testing.T) {
 	here, there := net.Pipe()
 	defer here.Close()
 	go io.Copy(io.Discard, there)

@@ -75,7 +75,7 @@ func TestConsumerTimeoutDetachesIfAReleaseWouldRepeatOrReorder(t *testing.T) {
 	}
 }
 
-func TestAnAbortedCommitIsNoFailedDeliveryAndKeepsGroupsInOrder(t *testing.T) {
+func TestAbortedCommitIsNotAFailedDeliveryAndKeepsGroupOrder(t *testing.T) {
 	for _, arguments := range []topology.Arguments{nil, {"x-group-key": "routing-key"}} {
 		run(t, func(t *testing.T, r *rig) {
 			r.fillWith(arguments)

@@ -254,7 +254,7 @@ func TestFeedBindingsWidenAndLinger(t *testing.T) {
 	})
 }
 
-func TestSlowSubscriberLosesQoS0MessagesAndDelaysNobody(t *testing.T) {
+func TestSlowSubscriberLosesQoS0MessagesWithoutDelayingOthers(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.cfg.MailboxSoftLimit = 5
 		slow := r.dialRaw(v3)

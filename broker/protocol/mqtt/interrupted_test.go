@@ -50,7 +50,7 @@ func TestOfflineQoS0MessagesSurviveALeaderChange(t *testing.T) {
 	})
 }
 
-func TestATakeoverIsNoFailedDeliveryAndUnmatchedMessagesAreSkipped(t *testing.T) {
+func TestTakeoverIsNotAFailedDeliveryAndSkipsUnmatchedMessages(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		c, name := r.subscriber(v5, mc.Persistent("c"), "a/b", 1), mqttstate.QueueName("c")
 		r.publish(mc.Publish(1, "a.b", "matches only the binding", 1))

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestClientOfAnotherProtocolIsTold(t *testing.T) {
+func TestClientOfAnotherProtocolGetsAnError(t *testing.T) {
 	for first, want := range map[string]string{
 		"GET /ws HTTP/1.1\r\nHost: a\r\n\r\n": "WebSocket",
 		"AMQP\x00\x00\x09\x01":                "connect to the AMQP port",

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestCommittedFilesAreTheGeneratedOnes(t *testing.T) {
+func TestGeneratedFilesAreCurrent(t *testing.T) {
 	data, err := os.ReadFile(filepath.Join("..", specFile))
 	if err != nil {
 		t.Fatal(err)

@@ -120,7 +120,7 @@ func TestHeaderLimits(t *testing.T) {
 	}
 }
 
-func TestMemoryFollowsWhatArrived(t *testing.T) {
+func TestMemoryGrowsOnlyWithReceivedBytes(t *testing.T) {
 	var stream bytes.Buffer
 	r := NewReader(&stream, 4<<20)
 	stream.WriteString("SEND\ncontent-length:4000000\n\n")

@@ -41,7 +41,7 @@ func (l *pipeListener) dialFrom(ip string, port int) net.Conn {
 }
 
 // A client cannot be evicted once its vhost is open, however long it takes to read open-ok.
-func TestWhoHasOpenedAVHostHasLeftTheLobby(t *testing.T) {
+func TestClientIsNotEvictedAfterOpeningAVHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ln := newPipeListener()
 		cfg := amqptest.NewConfig(coretest.New(t))
@@ -59,7 +59,7 @@ func TestWhoHasOpenedAVHostHasLeftTheLobby(t *testing.T) {
 
 // Clients that never log in lose their handshake slots to new ones. A client from another address is served
 // immediately.
-func TestA8HalfOpenHandshakesKeepNobodyOut(t *testing.T) {
+func TestA8StalledHandshakesDoNotLockOutClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := amqptest.NewConfig(coretest.New(t))
 		cfg.MaxHandshakes = 10
@@ -94,7 +94,7 @@ func TestA8HalfOpenHandshakesKeepNobodyOut(t *testing.T) {
 }
 
 // Unauthenticated connections are limited per address, including those held after a wrong password.
-func TestAnAddressHasSoManyClientsThatAreNotLoggedIn(t *testing.T) {
+func TestUnauthenticatedClientsAreLimitedPerAddress(t *testing.T) {
 	for name, proxy := range map[string]bool{"itself": false, "behind a proxy": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -143,7 +143,7 @@ func guess(c *amqptest.Client) {
 }
 
 // Concurrent password guesses from one address do not delay clients from other addresses.
-func TestAnAddressThatGuessesLeavesRoom(t *testing.T) {
+func TestPasswordGuessingDoesNotDelayOtherAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := amqptest.NewConfig(coretest.New(t))
 		cfg.MaxHandshakes = 8
@@ -165,7 +165,7 @@ func TestAnAddressThatGuessesLeavesRoom(t *testing.T) {
 }
 
 // A burst of clients queues for handshake slots, and all of them connect, even from one address.
-func TestAStormIsLetInAsItLogsIn(t *testing.T) {
+func TestConnectionBurstIsAdmitted(t *testing.T) {
 	_, address := start(t, func(c *amqptest.Config) { c.MaxHandshakes = 4 })
 	var storm sync.WaitGroup
 	for range 64 {
@@ -228,7 +228,7 @@ func TestB23ProxyProtocol(t *testing.T) {
 }
 
 // Clients are not evicted when the node itself is slow to authenticate them.
-func TestASlowStormIsLetIn(t *testing.T) {
+func TestConnectionBurstIsAdmittedOnASlowNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := amqptest.NewConfig(coretest.New(t))
 		cfg.MaxHandshakes = 4
@@ -261,7 +261,7 @@ func (s slowly) Login(ctx context.Context, a auth.Attempt) (*auth.Identity, erro
 }
 
 // A slow client keeps its handshake slot as long as other slots keep becoming free.
-func TestASlowClientKeepsThePlaceWhileOthersLogIn(t *testing.T) {
+func TestSlowClientKeepsItsSlotWhileOthersLogIn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := amqptest.NewConfig(coretest.New(t))
 		cfg.MaxHandshakes = 4

@@ -8,7 +8,7 @@ import (
 )
 
 // If the context ends while a query is running, the caller still waits for it. Returning early would be a data race.
-func TestAnAnswerThatIsBegunIsAwaited(t *testing.T) {
+func TestRunningQueryIsAwaitedAfterCancel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := New(Config{})
 		ctx, cancel := context.WithCancel(t.Context())
