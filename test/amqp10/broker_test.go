@@ -13,19 +13,5 @@ import (
 func startBroker(t *testing.T) []*cluster.Node {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	var set *cluster.Set
-	if *record != "" {
-		var err error
-		if set, err = cluster.RunRabbitMQWith(ctx, cluster.RabbitMQOptions{Size: 1, Prefix: *record, Plugins: []string{"rabbitmq_management"}}); err != nil {
-			t.Fatal(err)
-		}
-	} else {
-		w, err := cluster.Run(ctx, cluster.Options{Protocols: true})
-		if err != nil {
-			t.Fatal(err)
-		}
-		set = &w.Set
-	}
-	transcript.CloseAfter(t, set)
-	return set.Nodes
+	return transcript.StartBroker(ctx, t, *record, "rabbitmq_management")
 }

@@ -2,14 +2,11 @@ package bench
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
-	"io"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/httpcall"
 )
 
 // FeatureWorkloads returns the workloads of the feature table, which run only on Warren.
@@ -46,25 +43,5 @@ func (r *Result) add(phase Result) {
 
 // callAPI sends a request to a node's HTTP API, and decodes the response into response unless that is nil.
 func callAPI(ctx context.Context, n *cluster.Node, method, path, body string, response any) error {
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+n.HTTP+"/api"+path, strings.NewReader(body))
-	if err != nil {
-		return err
-	}
-	req.SetBasicAuth("guest", "guest")
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	switch {
-	case err != nil:
-		return fmt.Errorf("%s %s: %w", method, req.URL.Path, err)
-	case resp.StatusCode/100 != 2:
-		return fmt.Errorf("%s %s: %s: %s", method, req.URL.Path, resp.Status, text)
-	case response != nil:
-		return json.Unmarshal(text, response)
-	}
-	return nil
+	return httpcall.JSON(ctx, http.DefaultClient, method, "http://guest:guest@"+n.HTTP+"/api"+path, body, response)
 }

@@ -2,7 +2,6 @@ package bench
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"strings"
@@ -35,25 +34,13 @@ func RabbitMQ(prefix, version string, protocols bool) Broker {
 type rabbitMQCluster struct{ amqpCluster }
 
 func (c rabbitMQCluster) Leaders(ctx context.Context, t Topology) ([]int, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://guest:guest@"+c.set.Nodes[0].HTTP+"/api/queues", nil)
-	if err != nil {
-		return nil, fmt.Errorf("list RabbitMQ's queues: %w", err)
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return nil, fmt.Errorf("list RabbitMQ's queues: %w", err)
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("list RabbitMQ's queues: %s", resp.Status)
-	}
 	var queues []struct {
 		Name    string
 		Type    string
 		Leader  string
 		Members []string
 	}
-	if err := json.NewDecoder(resp.Body).Decode(&queues); err != nil {
+	if err := callAPI(ctx, c.set.Nodes[0], http.MethodGet, "/queues", "", &queues); err != nil {
 		return nil, fmt.Errorf("list RabbitMQ's queues: %w", err)
 	}
 	leaders := map[string]string{}

@@ -101,21 +101,6 @@ func warren(ctx context.Context, t *testing.T, b *toolbox) *cluster.Set {
 	return &w.Set
 }
 
-// tell makes a test of each case of a script.
-func tell(t *testing.T, cases []script.Case, err error) {
-	t.Helper()
-	for _, c := range cases {
-		t.Run(c.Name, func(t *testing.T) {
-			if c.Err != nil {
-				t.Error(c.Err)
-			}
-		})
-	}
-	if err != nil {
-		t.Error(err)
-	}
-}
-
 // features runs all scripts, some side by side, each beginning at another node.
 func features(t *testing.T, b *toolbox, all []program, s *cluster.Set) {
 	slots := make(chan struct{}, sideBySide)
@@ -127,7 +112,7 @@ func features(t *testing.T, b *toolbox, all []program, s *cluster.Set) {
 			ctx, cancel := context.WithTimeout(t.Context(), featuresLimit)
 			defer cancel()
 			cases, err := script.Run(ctx, b.command(p, "features", s.Addrs(), i))
-			tell(t, cases, err)
+			script.Report(t, cases, err)
 		})
 	}
 }
@@ -189,7 +174,7 @@ func blocked(t *testing.T, b *toolbox, all []program, s *cluster.Set) {
 	for _, p := range publishers {
 		t.Run(p.name, func(t *testing.T) {
 			cases, err := p.Wait()
-			tell(t, cases, err)
+			script.Report(t, cases, err)
 		})
 	}
 }
@@ -209,7 +194,7 @@ func recovery(t *testing.T, b *toolbox, all []program, s *cluster.Set) {
 			if r.returns == returns {
 				t.Run(r.name, func(t *testing.T) {
 					cases, err := r.Wait()
-					tell(t, cases, err)
+					script.Report(t, cases, err)
 				})
 			}
 		}

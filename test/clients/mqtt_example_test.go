@@ -20,11 +20,7 @@ func TestMQTTExample(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w, err := cluster.Run(ctx, cluster.Options{Protocols: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer w.Close()
+	w := cluster.RunForTest(ctx, t, cluster.Options{Protocols: true})
 	example := docs.Blocks(string(page))[0].Text
 	for _, n := range w.Nodes {
 		_, port, _ := net.SplitHostPort(n.MQTT)

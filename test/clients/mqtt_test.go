@@ -46,7 +46,7 @@ func TestMQTTClients(t *testing.T) {
 				t.Fatal(err)
 			}
 			cases, err := script.Run(ctx, script.Command{Env: w.environment(), Argv: append(p.argv, string(endpoints))})
-			tell(t, cases, err)
+			script.Report(t, cases, err)
 		})
 	}
 	t.Run("node failure", func(t *testing.T) { survivesNodeFailure(ctx, t, w) })

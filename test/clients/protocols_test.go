@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/broker/tlsfiles/tlstest"
 	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/httpcall"
 	"github.com/warrenmq/warren/test/ports"
 )
 
@@ -50,25 +51,15 @@ func startProtocols(ctx context.Context, t *testing.T, protocol string) protocol
 		"ssl_options.certfile = " + server.Cert, "ssl_options.keyfile = " + server.Key, "ssl_options.cacertfile = " + server.CA,
 		"ssl_options.verify = verify_peer", "ssl_options.fail_if_no_peer_cert = false", "",
 	}, "\n")), 0o644))
-	w, err := cluster.New(cluster.Options{Protocols: true})
-	check(err)
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("the log of %s ends with:\n%s", w.Nodes[0].Name, w.Nodes[0].Log.Tail(20))
-		}
-		check(w.Close())
-	})
+	w := cluster.NewForTest(t, cluster.Options{Protocols: true})
 	w.Nodes[0].Use("--config", config)
 	check(w.Serve(ctx))
 
 	put := func(path, body string) {
-		req, err := http.NewRequestWithContext(ctx, http.MethodPut, "http://guest:guest@"+w.Nodes[0].HTTP+"/api/"+path, strings.NewReader(body))
+		status, response, err := httpcall.Do(ctx, http.DefaultClient, http.MethodPut, "http://guest:guest@"+w.Nodes[0].HTTP+"/api/"+path, body)
 		check(err)
-		resp, err := http.DefaultClient.Do(req)
-		check(err)
-		resp.Body.Close()
-		if resp.StatusCode != http.StatusCreated {
-			t.Fatalf("PUT %s: %s", path, resp.Status)
+		if status != http.StatusCreated {
+			t.Fatalf("PUT %s: %d %s", path, status, response)
 		}
 	}
 	put("users/device", `{"password":"a:b\\c","tags":""}`)

@@ -34,7 +34,7 @@ func TestStompPy(t *testing.T) {
 		python, "-B", filepath.Join(w.sources, "stomp_py.py"), strings.Join(nodes, ","), strings.Join(w.Addrs(), ","),
 		w.tlsAddress, w.device.CA, w.device.Cert, w.device.Key,
 	}})
-	tell(t, cases, err)
+	script.Report(t, cases, err)
 
 	page, err := os.ReadFile("../../docs/protocols/stomp.md")
 	check(err)

@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"net/http"
 	"slices"
 	"sync"
@@ -29,21 +27,7 @@ type Digest struct {
 
 // Digests asks the node over its socket.
 func (n *Node) Digests(ctx context.Context) ([]Digest, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://warren/digests", nil)
-	if err != nil {
-		return nil, fmt.Errorf("digests of %s: %w", n.Name, err)
-	}
-	resp, err := n.control().Do(req)
-	if err != nil {
-		return nil, fmt.Errorf("digests of %s: %w", n.Name, err)
-	}
-	defer resp.Body.Close()
 	var list []Digest
-	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("digests of %s: %s", n.Name, resp.Status)
-	}
-	if err := json.NewDecoder(resp.Body).Decode(&list); err != nil {
-		return nil, fmt.Errorf("digests of %s: %w", n.Name, err)
-	}
-	return list, nil
+	err := n.call(ctx, http.MethodGet, "/digests", "", &list)
+	return list, err
 }

@@ -11,15 +11,7 @@ import (
 
 // Nodes speak to each other with certificates that the cluster's owner has made.
 func TestNodesHaveCertificatesOfTheirOwner(t *testing.T) {
-	w, err := New(Options{Secret: "a secret of enough bytes"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := w.Close(); err != nil {
-			t.Error(err)
-		}
-	})
+	w := NewForTest(t, Options{Secret: "a secret of enough bytes"})
 	dir := t.TempDir()
 	file := func(name string) string { return filepath.Join(dir, name) }
 	issue := func(name string, more ...string) {

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"os"
@@ -54,12 +53,12 @@ func (w *Warren) Remove(n *Node) {
 
 // Drain is warrenctl drain.
 func (n *Node) Drain(ctx context.Context) error {
-	return n.order(ctx, http.MethodPut, n.maintenance(), "")
+	return n.call(ctx, http.MethodPut, n.maintenance(), "", nil)
 }
 
 // Revive is warrenctl revive.
 func (n *Node) Revive(ctx context.Context) error {
-	return n.order(ctx, http.MethodDelete, n.maintenance(), "")
+	return n.call(ctx, http.MethodDelete, n.maintenance(), "", nil)
 }
 
 func (n *Node) maintenance() string {
@@ -68,25 +67,7 @@ func (n *Node) maintenance() string {
 
 // Forget is warrenctl forget_cluster_node at this node.
 func (n *Node) Forget(ctx context.Context, name string) error {
-	return n.order(ctx, http.MethodDelete, "/api/warren/nodes/"+url.PathEscape(name), "")
-}
-
-// order asks for a change over the node's socket, with a body of JSON.
-func (n *Node) order(ctx context.Context, method, path, body string) error {
-	req, err := http.NewRequestWithContext(ctx, method, "http://warren"+path, strings.NewReader(body))
-	if err != nil {
-		return fmt.Errorf("%s %s at %s: %w", method, path, n.Name, err)
-	}
-	resp, err := n.control().Do(req)
-	if err != nil {
-		return fmt.Errorf("%s %s at %s: %w", method, path, n.Name, err)
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode/100 != 2 {
-		text, _ := io.ReadAll(io.LimitReader(resp.Body, 200))
-		return fmt.Errorf("%s %s at %s: %s: %s", method, path, n.Name, resp.Status, text)
-	}
-	return nil
+	return n.call(ctx, http.MethodDelete, "/api/warren/nodes/"+url.PathEscape(name), "", nil)
 }
 
 // AwaitSettled waits until every running node sees a cluster of exactly the running

@@ -14,11 +14,7 @@ import (
 func TestAPlannedStopFlagsOnlyWhatWasDelivered(t *testing.T) {
 	const messages, seen = 500, 100
 	ctx := within(t, time.Minute)
-	w, err := Run(ctx, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer w.Close()
+	w := RunForTest(ctx, t, Options{})
 	ch := openChannel(t, w.Nodes[0])
 	if _, err := ch.QueueDeclare("q", true, false, false, false, nil); err != nil {
 		t.Fatal(err)

@@ -23,18 +23,11 @@ func TestLargestMessageIsReplicated(t *testing.T) {
 	ctx := within(t, 12*time.Minute)
 	body := make([]byte, *largeMiB<<20)
 	rand.NewChaCha8([32]byte{}).Read(body)
-	w, err := Run(ctx, Options{Args: []string{"--max-message-size", strconv.Itoa(len(body))}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer w.Close()
+	w := RunForTest(ctx, t, Options{Args: []string{"--max-message-size", strconv.Itoa(len(body))}})
 	began := time.Now()
 	step := func(what string, err error) {
 		t.Helper()
 		if err != nil {
-			for _, n := range w.Nodes {
-				t.Logf("%s:\n%s", n.Name, n.Log.Tail(25))
-			}
 			t.Fatalf("%s: %v", what, err)
 		}
 		t.Logf("%s: %v", what, time.Since(began).Round(time.Millisecond))
@@ -65,7 +58,7 @@ func TestLargestMessageIsReplicated(t *testing.T) {
 	}
 
 	ch := openChannel(t, w.Nodes[0])
-	_, err = ch.QueueDeclare("dead", true, false, false, false, nil)
+	_, err := ch.QueueDeclare("dead", true, false, false, false, nil)
 	step("declare dead", err)
 	_, err = ch.QueueDeclare("q", true, false, false, false, amqp.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
 	step("declare q", err)

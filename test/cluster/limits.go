@@ -25,16 +25,16 @@ func (n *Node) LimitMemory(ctx context.Context, watermark string) error {
 
 // FreeMemory is warrenctl force_gc: the node gives back what it can do without, and it waits for that.
 func (n *Node) FreeMemory(ctx context.Context) error {
-	return n.order(ctx, http.MethodPost, "/api/warren/nodes/"+url.PathEscape(n.Name)+"/collection", "")
+	return n.call(ctx, http.MethodPost, "/api/warren/nodes/"+url.PathEscape(n.Name)+"/collection", "", nil)
 }
 
 // LimitVHost sets one limit of a virtual host.
 func (n *Node) LimitVHost(ctx context.Context, vhost, name string, value int64) error {
-	return n.order(ctx, http.MethodPut, "/api/vhost-limits/"+url.PathEscape(vhost)+"/"+name, fmt.Sprintf(`{"value":%d}`, value))
+	return n.call(ctx, http.MethodPut, "/api/vhost-limits/"+url.PathEscape(vhost)+"/"+name, fmt.Sprintf(`{"value":%d}`, value), nil)
 }
 
 func (n *Node) limit(ctx context.Context, resource, value string) error {
-	return n.order(ctx, http.MethodPut, "/api/warren/nodes/"+url.PathEscape(n.Name)+"/limits/"+resource, fmt.Sprintf(`{"value":%q}`, value))
+	return n.call(ctx, http.MethodPut, "/api/warren/nodes/"+url.PathEscape(n.Name)+"/limits/"+resource, fmt.Sprintf(`{"value":%q}`, value), nil)
 }
 
 // rabbitmqctl runs one of its commands at a node of RabbitMQ.

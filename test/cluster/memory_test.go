@@ -126,15 +126,7 @@ const (
 func confined(t *testing.T, args ...string) (n *Node, events string) {
 	t.Helper()
 	group, events := controlGroup(t, strconv.Itoa(confinedBytes))
-	w, err := New(Options{Size: 1, Args: args, Env: []string{"GOMEMLIMIT="}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := w.Close(); err != nil {
-			t.Error(err)
-		}
-	})
+	w := NewForTest(t, Options{Size: 1, Args: args, Env: []string{"GOMEMLIMIT="}})
 	n = w.Nodes[0]
 	n.argv = append([]string{"/bin/sh", "-c", `echo $$ >` + group + `/cgroup.procs && exec "$0" "$@"`}, n.argv...)
 	if err := w.Start(within(t, time.Minute)); err != nil {

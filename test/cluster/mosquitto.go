@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -17,15 +16,7 @@ log_dest stderr
 
 // RunMosquitto starts Debian's Mosquitto as a set of one node, which has only an MQTT address.
 func RunMosquitto(ctx context.Context) (*Set, error) {
-	dir, err := os.MkdirTemp("", "mosquitto-")
-	if err != nil {
-		return nil, fmt.Errorf("create Mosquitto's directory: %w", err)
-	}
-	s := &Set{Dir: dir}
-	if err := s.startMosquitto(ctx); err != nil {
-		return nil, errors.Join(err, s.Close())
-	}
-	return s, nil
+	return runSet("mosquitto", func(s *Set) error { return s.startMosquitto(ctx) })
 }
 
 func (s *Set) startMosquitto(ctx context.Context) error {

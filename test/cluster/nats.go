@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -21,15 +20,7 @@ type NATSOptions struct {
 // RunNATS starts a NATS cluster whose nodes are named n1, n2 and so on. Node.AMQP holds the address for NATS clients.
 // JetStream may still be electing its leader when RunNATS returns.
 func RunNATS(ctx context.Context, o NATSOptions) (*Set, error) {
-	dir, err := os.MkdirTemp("", "nats-")
-	if err != nil {
-		return nil, fmt.Errorf("create the cluster's directory: %w", err)
-	}
-	s := &Set{Dir: dir}
-	if err := s.startNATS(ctx, o); err != nil {
-		return nil, errors.Join(err, s.Close())
-	}
-	return s, nil
+	return runSet("nats", func(s *Set) error { return s.startNATS(ctx, o) })
 }
 
 // max_pending holds a full prefetch window of large messages. With the default, the server disconnects the consumer.

@@ -3,10 +3,11 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"strings"
 	"time"
+
+	"github.com/warrenmq/warren/test/httpcall"
 )
 
 // Well is what a probe answers when there is nothing to complain of.
@@ -31,18 +32,9 @@ func (n *Node) AwaitProbe(ctx context.Context, name, want string) error {
 
 // Probe is a probe's answer, or why there is none.
 func (n *Node) Probe(ctx context.Context, name string) string {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.Metrics+"/healthz/"+name, nil)
+	status, body, err := httpcall.Do(ctx, http.DefaultClient, http.MethodGet, "http://"+n.Metrics+"/healthz/"+name, "")
 	if err != nil {
 		return err.Error()
 	}
-	answer, err := http.DefaultClient.Do(r)
-	if err != nil {
-		return err.Error()
-	}
-	defer answer.Body.Close()
-	body, err := io.ReadAll(answer.Body)
-	if err != nil {
-		return err.Error()
-	}
-	return answer.Status + ": " + strings.TrimSpace(string(body))
+	return fmt.Sprintf("%d %s: %s", status, http.StatusText(status), strings.TrimSpace(string(body)))
 }

@@ -10,11 +10,7 @@ import (
 func TestProbesFollowTheNode(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	w, err := Run(ctx, Options{Size: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { w.Close() })
+	w := RunForTest(ctx, t, Options{Size: 1})
 	n := w.Nodes[0]
 	const drained = "503 Service Unavailable: the node is in maintenance mode"
 	for _, step := range []struct {
@@ -38,11 +34,7 @@ func TestProbesFollowTheNode(t *testing.T) {
 func TestReadinessNeedsAMajorityAndNotAll(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	w, err := Run(ctx, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { w.Close() })
+	w := RunForTest(ctx, t, Options{})
 	for _, n := range w.Nodes {
 		if err := n.AwaitProbe(ctx, "ready", Well); err != nil {
 			t.Fatal(err)

@@ -33,15 +33,7 @@ VirtualHost "localhost"
 
 // RunProsody starts Debian's Prosody as the only node of a Set.
 func RunProsody(ctx context.Context, o ProsodyOptions) (*Set, error) {
-	dir, err := os.MkdirTemp("", "prosody-")
-	if err != nil {
-		return nil, fmt.Errorf("create Prosody's directory: %w", err)
-	}
-	s := &Set{Dir: dir}
-	if err := s.startProsody(ctx, o); err != nil {
-		return nil, errors.Join(err, s.Close())
-	}
-	return s, nil
+	return runSet("prosody", func(s *Set) error { return s.startProsody(ctx, o) })
 }
 
 func (s *Set) startProsody(ctx context.Context, o ProsodyOptions) error {

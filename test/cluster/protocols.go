@@ -8,11 +8,6 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// ProtocolPlugins returns the RabbitMQ plugins for STOMP and MQTT, with and without WebSocket.
-func ProtocolPlugins() []string {
-	return []string{"rabbitmq_stomp", "rabbitmq_mqtt", "rabbitmq_web_stomp", "rabbitmq_web_mqtt"}
-}
-
 // Protocols holds a node's endpoints for protocols other than AMQP 0-9-1. They are empty if the protocol is off.
 type Protocols struct {
 	STOMP, MQTT       string // host:port

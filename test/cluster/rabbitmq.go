@@ -28,7 +28,7 @@ func RunRabbitMQ(ctx context.Context, size int) (*Set, error) {
 // RabbitMQOptions are what may differ from a plain cluster.
 type RabbitMQOptions struct {
 	Size    int
-	Plugins []string // with rabbitmq_management the nodes have an HTTP address; see also ProtocolPlugins
+	Plugins []string // with rabbitmq_management the nodes have an HTTP address
 	Config  string   // more lines of rabbitmq.conf
 	Terms   string   // advanced.config, for what has no line there
 	Prefix  string   // of an installation from conda-forge, with its own Erlang; "": Debian's
@@ -51,16 +51,7 @@ func RunRabbitMQWith(ctx context.Context, o RabbitMQOptions) (*Set, error) {
 			return nil, fmt.Errorf("%w: no %s in %s", ErrNotInstalled, f, o.programs())
 		}
 	}
-	dir, err := os.MkdirTemp("", "rabbitmq-")
-	if err != nil {
-		return nil, fmt.Errorf("folder of the cluster: %w", err)
-	}
-	s := &Set{Dir: dir}
-	if err := s.startRabbitMQ(ctx, o); err != nil {
-		s.Close()
-		return nil, err
-	}
-	return s, nil
+	return runSet("rabbitmq", func(s *Set) error { return s.startRabbitMQ(ctx, o) })
 }
 
 func (s *Set) startRabbitMQ(ctx context.Context, o RabbitMQOptions) error {

@@ -21,15 +21,7 @@ import (
 func TestWhatIsLeftOfAClusterGoesOn(t *testing.T) {
 	const messages = 20
 	ctx := within(t, 4*time.Minute)
-	w, err := Run(ctx, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := w.Close(); err != nil {
-			t.Error(err)
-		}
-	}()
+	w := RunForTest(ctx, t, Options{})
 	left := w.Nodes[0]
 	ch := openChannel(t, left)
 	if err := ch.Confirm(false); err != nil {
@@ -80,15 +72,7 @@ func TestWhatIsLeftOfAClusterGoesOn(t *testing.T) {
 func TestACopyMendsTheDefinitionsOfMostNodes(t *testing.T) {
 	const messages = 20
 	ctx := within(t, 4*time.Minute)
-	w, err := New(Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := w.Close(); err != nil {
-			t.Error(err)
-		}
-	}()
+	w := NewForTest(t, Options{})
 	if err := w.Start(ctx); err != nil {
 		t.Fatal(err)
 	}

@@ -17,6 +17,19 @@ type Set struct {
 	keep  bool           // leave the folder
 }
 
+// runSet creates a set in a new temporary directory and calls start. It closes the set if start fails.
+func runSet(name string, start func(*Set) error) (*Set, error) {
+	dir, err := os.MkdirTemp("", name+"-")
+	if err != nil {
+		return nil, fmt.Errorf("create a directory for %s: %w", name, err)
+	}
+	s := &Set{Dir: dir}
+	if err := start(s); err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
 // Addrs is the AMQP addresses, in the nodes' order.
 func (s *Set) Addrs() []string {
 	var addrs []string
@@ -24,20 +37,6 @@ func (s *Set) Addrs() []string {
 		addrs = append(addrs, n.AMQP)
 	}
 	return addrs
-}
-
-// Usage sums up all nodes.
-func (s *Set) Usage() (Usage, error) {
-	var sum Usage
-	for _, n := range s.Nodes {
-		u, err := n.Usage()
-		if err != nil {
-			return Usage{}, err
-		}
-		sum.CPU += u.CPU
-		sum.RSS += u.RSS
-	}
-	return sum, nil
 }
 
 // Start starts every node that does not run and waits until all serve.

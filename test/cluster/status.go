@@ -2,12 +2,13 @@ package cluster
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"path/filepath"
+
+	"github.com/warrenmq/warren/test/httpcall"
 )
 
 // Status is a node's answer about itself and the cluster as it sees it.
@@ -74,15 +75,8 @@ func (n *Node) outline(ctx context.Context) (Status, error) { return n.status(ct
 
 func (n *Node) status(ctx context.Context, path string) (Status, error) {
 	var s Status
-	answer, err := n.Ask(ctx, path)
-	if err != nil {
-		return s, err
-	}
-	defer answer.Close()
-	if err := json.NewDecoder(answer).Decode(&s); err != nil {
-		return s, fmt.Errorf("status of %s: %w", n.Name, err)
-	}
-	return s, nil
+	err := n.call(ctx, http.MethodGet, path, "", &s)
+	return s, err
 }
 
 // Ask gets what the node's socket answers at a path. The caller closes it.
@@ -91,7 +85,7 @@ func (n *Node) Ask(ctx context.Context, path string) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, fmt.Errorf("ask %s: %w", n.Name, err)
 	}
-	resp, err := n.control().Do(req)
+	resp, err := n.Control().Do(req)
 	if err != nil {
 		return nil, fmt.Errorf("ask %s: %w", n.Name, err)
 	}
@@ -102,8 +96,16 @@ func (n *Node) Ask(ctx context.Context, path string) (io.ReadCloser, error) {
 	return resp.Body, nil
 }
 
-// control speaks over the node's socket.
-func (n *Node) control() *http.Client {
+// call sends a request to the node's control socket, and decodes the response into result unless result is nil.
+func (n *Node) call(ctx context.Context, method, path, body string, result any) error {
+	if err := httpcall.JSON(ctx, n.Control(), method, "http://warren"+path, body, result); err != nil {
+		return fmt.Errorf("%s: %w", n.Name, err)
+	}
+	return nil
+}
+
+// Control returns an HTTP client that connects to the node's control socket.
+func (n *Node) Control() *http.Client {
 	var d net.Dialer
 	return &http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,

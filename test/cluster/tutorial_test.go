@@ -74,22 +74,9 @@ func TestTheClusteringTutorial(t *testing.T) {
 // apart makes three nodes that have a secret and no seeds. They gossip on one port, as on three machines.
 func apart(t *testing.T) *Warren {
 	t.Helper()
-	w, err := New(Options{Secret: "the same on all three of the nodes"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	w := NewForTest(t, Options{Secret: "the same on all three of the nodes"})
 	all := slices.Clone(w.Nodes)
-	t.Cleanup(func() {
-		w.Nodes = all
-		for _, n := range all {
-			if t.Failed() {
-				t.Logf("%s:\n%s", n.Name, n.Log.Tail(40))
-			}
-		}
-		if err := w.Close(); err != nil {
-			t.Error(err)
-		}
-	})
+	t.Cleanup(func() { w.Nodes = all })
 	_, port, _ := net.SplitHostPort(w.gossip[0])
 	for i, n := range all {
 		at := slices.Index(n.argv, "--seeds")

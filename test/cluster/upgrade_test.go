@@ -32,15 +32,7 @@ func TestARollingUpgradeRaisesTheLevelAndIsFinal(t *testing.T) {
 		t.Fatal(err)
 	}
 	ctx := within(t, 4*time.Minute)
-	w, err := Run(ctx, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := w.Close(); err != nil {
-			t.Error(err)
-		}
-	}()
+	w := RunForTest(ctx, t, Options{})
 	u := &upgrade{Warren: w, t: t, old: w.binary, new: next, rate: 200}
 	stop := u.load(ctx)
 	defer stop()

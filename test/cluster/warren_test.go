@@ -6,15 +6,7 @@ import (
 )
 
 func TestThreeNodesBecomeWhole(t *testing.T) {
-	w, err := Run(within(t, time.Minute), Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := w.Close(); err != nil {
-			t.Error(err)
-		}
-	}()
+	w := RunForTest(within(t, time.Minute), t, Options{})
 	if err := w.Nodes[0].Kill(); err != nil {
 		t.Fatal(err)
 	}

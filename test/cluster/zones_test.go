@@ -11,15 +11,7 @@ import (
 func TestReplicasAreSpreadOverZones(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	w, err := New(Options{Size: 4})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := w.Close(); err != nil {
-			t.Error(err)
-		}
-	})
+	w := NewForTest(t, Options{Size: 4})
 	zones := map[string]string{"n1": "east", "n2": "east", "n3": "west", "n4": "north"}
 	for _, n := range w.Nodes {
 		n.Use("--zone", zones[n.Name])
@@ -27,7 +19,7 @@ func TestReplicasAreSpreadOverZones(t *testing.T) {
 	if err := w.Start(ctx); err != nil {
 		t.Fatal(err)
 	}
-	err = w.Await(ctx, func(all []Status) string {
+	err := w.Await(ctx, func(all []Status) string {
 		if n := len(all[0].Groups); n < 4*len(w.Nodes) {
 			return fmt.Sprintf("there are %d groups", n)
 		}

@@ -5,12 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
-	"path/filepath"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/test/httpcall"
 )
 
 // publish sends one message and wants it confirmed.
@@ -66,22 +65,13 @@ func (c *client) api(method, path string, body any) string {
 
 func (c *client) request(method, path string, body any) (status int, answer []byte) {
 	c.Helper()
-	socket := filepath.Join(c.node.Dir, "warren.sock")
-	transport := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", socket)
-	}}
-	defer transport.CloseIdleConnections()
+	control := c.node.Control()
+	control.Timeout = waitLimit
 	var in bytes.Buffer
 	if body != nil {
 		c.must(json.NewEncoder(&in).Encode(body))
 	}
-	req, err := http.NewRequestWithContext(c.Context(), method, "http://warren"+path, &in)
+	status, answer, err := httpcall.Do(c.Context(), control, method, "http://guest:guest@warren"+path, in.String())
 	c.must(err)
-	req.SetBasicAuth("guest", "guest")
-	resp, err := (&http.Client{Transport: transport, Timeout: waitLimit}).Do(req)
-	c.must(err)
-	defer resp.Body.Close()
-	answer, err = io.ReadAll(resp.Body)
-	c.must(err)
-	return resp.StatusCode, answer
+	return status, answer
 }

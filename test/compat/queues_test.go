@@ -1,11 +1,9 @@
 package compat
 
 import (
-	"bytes"
 	"encoding/json"
 	"flag"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
 	"os"
@@ -20,6 +18,7 @@ import (
 
 	"github.com/warrenmq/warren/cmd/node"
 	"github.com/warrenmq/warren/test/compat/diff"
+	"github.com/warrenmq/warren/test/httpcall"
 	"github.com/warrenmq/warren/test/live"
 )
 
@@ -194,22 +193,12 @@ func ask(t *testing.T, method, host, path string, body any) (answer object) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := http.NewRequestWithContext(t.Context(), method, "http://guest:guest@"+host+path, bytes.NewReader(text))
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.Header.Set("Content-Type", "application/json")
-	resp, err := http.DefaultClient.Do(r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	got, err := io.ReadAll(resp.Body)
+	status, got, err := httpcall.Do(t.Context(), http.DefaultClient, method, "http://guest:guest@"+host+path, string(text))
 	if err == nil && len(got) > 0 {
 		err = json.Unmarshal(got, &answer)
 	}
-	if err != nil || resp.StatusCode >= 300 {
-		t.Fatalf("%s %s: %s %v %s", method, path, resp.Status, err, got)
+	if err != nil || status >= 300 {
+		t.Fatalf("%s %s: %d %v %s", method, path, status, err, got)
 	}
 	return answer
 }

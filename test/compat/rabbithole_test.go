@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +15,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/httpcall"
 )
 
 // rabbitHole is the Go client of RabbitMQ's HTTP API, whose own tests speak to a
@@ -93,17 +93,15 @@ func rabbitHoleInside(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	w, err := cluster.Run(ctx, cluster.Options{Size: 1, Args: []string{"--listen", ":5672", "--management", ":15672"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { w.Close() })
+	cluster.RunForTest(ctx, t, cluster.Options{Size: 1, Args: []string{"--listen", ":5672", "--management", ":15672"}})
 	const all = `{"configure":".*","write":".*","read":".*"}`
 	for _, p := range [][2]string{
 		{"vhosts/rabbit%2Fhole", "{}"}, {"users/policymaker", `{"password":"policymaker","tags":"policymaker"}`},
 		{"permissions/rabbit%2Fhole/policymaker", all}, {"permissions/%2F/policymaker", all},
 	} {
-		put(t, p[0], p[1])
+		if err := httpcall.JSON(t.Context(), http.DefaultClient, http.MethodPut, "http://guest:guest@127.0.0.1:15672/api/"+p[0], p[1], nil); err != nil {
+			t.Fatal(err)
+		}
 	}
 	report := filepath.Join(t.TempDir(), "report.json")
 	ctx, cancel = context.WithTimeout(t.Context(), 2*time.Minute)
@@ -112,23 +110,6 @@ func rabbitHoleInside(t *testing.T) {
 	run.Dir, run.WaitDelay = t.TempDir(), lastWords
 	out, _ := run.CombinedOutput() // it fails when one of its tests does; the report says which
 	judge(t, report, out)
-}
-
-func put(t *testing.T, path, body string) {
-	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), http.MethodPut, "http://127.0.0.1:15672/api/"+path, strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.SetBasicAuth("guest", "guest")
-	resp, err := http.DefaultClient.Do(r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	resp.Body.Close()
-	if name, _ := url.PathUnescape(path); resp.StatusCode >= 300 {
-		t.Fatalf("PUT %s: %s", name, resp.Status)
-	}
 }
 
 // judge compares the failures with those that are expected.

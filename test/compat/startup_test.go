@@ -49,11 +49,7 @@ func TestRefusalsToStart(t *testing.T) {
 			return []string{"--data", filepath.Join(file, "data")}, []string{file}
 		}},
 		{"a folder in use", func(t *testing.T) ([]string, []string) {
-			w, err := cluster.Run(limit(t, 30*time.Second), cluster.Options{Size: 1})
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() { w.Close() })
+			w := cluster.RunForTest(limit(t, 30*time.Second), t, cluster.Options{Size: 1})
 			return []string{"--data", w.Nodes[0].Dir}, []string{w.Nodes[0].Dir, "in use by another process"}
 		}},
 		{"a folder of a newer version", func(t *testing.T) ([]string, []string) {

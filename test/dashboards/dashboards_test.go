@@ -30,11 +30,7 @@ func TestEverySelectorFindsSeries(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	w, err := cluster.Run(ctx, cluster.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { w.Close() })
+	w := cluster.RunForTest(ctx, t, cluster.Options{})
 	if err := w.Nodes[0].LimitVHost(ctx, "/", "max-stored-bytes", 1<<30); err != nil { // quotas have series only while they are set
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/httpcall"
 	"github.com/warrenmq/warren/test/ports"
 )
 
@@ -126,24 +127,5 @@ func (p prometheus) count(ctx context.Context, query string) (int, error) {
 func (p prometheus) get(ctx context.Context, what string, query url.Values, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.address+"/api/v1/"+what+"?"+query.Encode(), nil)
-	if err != nil {
-		return err
-	}
-	resp, err := http.DefaultClient.Do(r)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	answer := struct {
-		Error string
-		Data  any
-	}{Data: into}
-	if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil {
-		return fmt.Errorf("%s: %s: %w", what, resp.Status, err)
-	}
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s: %s", what, resp.Status, answer.Error)
-	}
-	return nil
+	return httpcall.JSON(ctx, http.DefaultClient, http.MethodGet, "http://"+p.address+"/api/v1/"+what+"?"+query.Encode(), "", &struct{ Data any }{into})
 }

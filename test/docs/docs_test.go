@@ -70,16 +70,7 @@ func read(t *testing.T, file string) string {
 
 func start(ctx context.Context, t *testing.T) *cluster.Warren {
 	t.Helper()
-	w, err := cluster.Run(ctx, cluster.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := w.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return w
+	return cluster.RunForTest(ctx, t, cluster.Options{})
 }
 
 // programs runs `make build` in dir, with the prebuilt binary in place of the compiler, and returns the bin directory.

@@ -5,10 +5,8 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"maps"
 	"net"
-	"net/http"
 	"os"
 	"regexp"
 	"slices"
@@ -19,6 +17,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/httpcall"
 )
 
 var writeMetrics = flag.Bool("write-metrics", false, "write docs/reference/metrics.md")
@@ -104,12 +103,10 @@ func clusterWithAllMetrics(ctx context.Context, t *testing.T) *cluster.Warren {
 	silentXMPP, err := net.Listen("tcp", "127.0.0.1:0")
 	check(t, err)
 	t.Cleanup(func() { check(t, silentXMPP.Close()) })
-	w, err := cluster.Run(ctx, cluster.Options{Protocols: true, Args: []string{
+	w := cluster.RunForTest(ctx, t, cluster.Options{Protocols: true, Args: []string{
 		"--track-auth-attempt-source=true", "--xmpp-server=" + silentXMPP.Addr().String(),
 		"--xmpp-domain=amqp.localhost", "--xmpp-secret=secret", "--xmpp-user=guest", "--xmpp-allow-senders=*@localhost",
 	}})
-	check(t, err)
-	t.Cleanup(func() { check(t, w.Close()) })
 	run(ctx, t, t.TempDir(), programs(t, t.TempDir()), `
 		warrenctl add_vhost other
 		warrenctl set_vhost_limits -p other '{"max-publish-rate": 1000}'
@@ -136,16 +133,9 @@ func clusterWithAllMetrics(ctx context.Context, t *testing.T) *cluster.Warren {
 }
 
 func scrape(ctx context.Context, t *testing.T, node *cluster.Node, path string) string {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+node.Metrics+"/metrics"+path, nil)
+	body, err := httpcall.Get(ctx, "http://"+node.Metrics+"/metrics"+path)
 	check(t, err)
-	response, err := http.DefaultClient.Do(request)
-	check(t, err)
-	body, err := io.ReadAll(response.Body)
-	check(t, err, response.Body.Close())
-	if response.StatusCode != http.StatusOK {
-		t.Fatalf("GET /metrics%s: %s: %s", path, response.Status, body)
-	}
-	return string(body)
+	return body
 }
 
 // metricRows maps the cells that describe a metric to the paths and families that report it.

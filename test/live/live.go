@@ -29,7 +29,10 @@ type Node struct {
 func Start(t testing.TB, cfg node.Config, names ...string) []Node {
 	t.Helper()
 	cfg.StopTimeout = cmp.Or(cfg.StopTimeout, stopTimeout)
-	free := addresses(t, 4*len(names))
+	free, err := ports.Addresses(4 * len(names))
+	if err != nil {
+		t.Fatal(err)
+	}
 	gossip := free[:len(names)]
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, len(names))
@@ -79,17 +82,4 @@ func Start(t testing.TB, cfg node.Config, names ...string) []Node {
 		}
 	}
 	return nodes
-}
-
-// addresses are free ones, all different, that no outgoing connection takes before a node listens there.
-func addresses(t testing.TB, n int) []string {
-	t.Helper()
-	list := make([]string, n)
-	for i := range list {
-		var err error
-		if list[i], err = ports.Address(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return list
 }

@@ -3,10 +3,7 @@ package move
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"os"
@@ -20,6 +17,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/httpcall"
 )
 
 const (
@@ -86,16 +84,7 @@ func Warren(t testing.TB, o cluster.Options) *Broker {
 }
 
 func newBroker(t testing.TB, set *cluster.Set, w *cluster.Warren) *Broker {
-	t.Cleanup(func() {
-		if t.Failed() {
-			for _, n := range set.Nodes {
-				t.Logf("the log of %s ends with:\n%s", n.Name, n.Log.Tail(20))
-			}
-		}
-		if err := set.Close(); err != nil {
-			t.Error(err)
-		}
-	})
+	set.CloseAfter(t)
 	return &Broker{Set: set, Warren: w, t: t}
 }
 
@@ -148,28 +137,13 @@ func (b *Broker) Restart() {
 // Request calls the HTTP API of the first node that responds. The path follows "/api/" and is already escaped.
 // An empty body sends none. If result is not nil, the response is decoded into it.
 func (b *Broker) Request(method, path, body string, result any) (err error) {
+	// A kept connection would not survive a restart.
+	client := &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
 	for _, n := range b.Nodes {
-		var req *http.Request
-		if req, err = http.NewRequestWithContext(b.t.Context(), method, "http://guest:guest@"+n.HTTP+"/api/"+path, strings.NewReader(body)); err != nil {
-			return err
+		err = httpcall.JSON(b.t.Context(), client, method, "http://guest:guest@"+n.HTTP+"/api/"+path, body, result)
+		if _, noResponse := errors.AsType[*url.Error](err); !noResponse {
+			break
 		}
-		req.Header.Set("Content-Type", "application/json")
-		req.Close = true // a kept connection would not survive a restart
-		var resp *http.Response
-		if resp, err = (&http.Client{Timeout: patience}).Do(req); err != nil {
-			continue
-		}
-		defer resp.Body.Close()
-		text, err := io.ReadAll(resp.Body)
-		switch {
-		case err != nil:
-			return fmt.Errorf("%s %s: %w", method, path, err)
-		case resp.StatusCode >= http.StatusMultipleChoices:
-			return fmt.Errorf("%s %s: %s: %s", method, path, resp.Status, text)
-		case result != nil:
-			return json.Unmarshal(text, result)
-		}
-		return nil
 	}
 	return err
 }

@@ -212,13 +212,6 @@ func (l *Ledger) Await(done func(Counts) bool) Counts {
 	return last
 }
 
-// AwaitConfirmed waits until n more messages are confirmed.
-func (l *Ledger) AwaitConfirmed(n int) {
-	l.t.Helper()
-	goal := l.Counts().Confirmed + n
-	l.Await(func(c Counts) bool { return c.Confirmed >= goal })
-}
-
 // AwaitReceived waits until n more distinct messages are delivered.
 func (l *Ledger) AwaitReceived(n int) {
 	l.t.Helper()

@@ -36,15 +36,7 @@ func TestWebSocketClientsInABrowser(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	w, err := cluster.New(cluster.Options{Protocols: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := w.Close(); err != nil {
-			t.Error(err)
-		}
-	})
+	w := cluster.NewForTest(t, cluster.Options{Protocols: true})
 	for _, n := range w.Nodes[1:] { // the first node has no allow-list
 		n.Use("--websocket-origins", origin)
 	}
@@ -63,5 +55,5 @@ func TestWebSocketClientsInABrowser(t *testing.T) {
 		Argv: []string{"node", "clients.mjs", origin, string(endpoints), binary},
 		Env:  []string{"NODE_PATH=" + modules, "WARREN_DATA=" + w.Nodes[0].Dir},
 	})
-	report(t, cases, err)
+	script.Report(t, cases, err)
 }

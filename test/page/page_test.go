@@ -39,19 +39,11 @@ func TestPage(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), within)
 	defer cancel()
 	p := idp.New(t, false)
-	w, err := cluster.Run(ctx, cluster.Options{Protocols: true, Args: []string{
+	w := cluster.RunForTest(ctx, t, cluster.Options{Protocols: true, Args: []string{
 		"--zone", "eu-1a",
 		"--auth-backends", "internal,oauth2", "--oauth2-issuer", p.URL, "--oauth2-resource-server-id", idp.Audience,
 		"--management-oauth", "true", "--management-oauth-client-id", "page", "--management-oauth-only", "false",
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := w.Close(); err != nil {
-			t.Error(err)
-		}
-	})
 	commands := t.TempDir() // that the page shows
 	if err := os.Symlink(binary, filepath.Join(commands, "warrenctl")); err != nil {
 		t.Fatal(err)
@@ -91,21 +83,7 @@ func TestPage(t *testing.T) {
 		return nil
 	})
 	cases, err := person.Wait()
-	report(t, cases, err)
-}
-
-// report turns a script's cases into subtests.
-func report(t *testing.T, cases []script.Case, err error) {
-	for _, c := range cases {
-		t.Run(c.Name, func(t *testing.T) {
-			if c.Err != nil {
-				t.Error(c.Err)
-			}
-		})
-	}
-	if err != nil {
-		t.Error(err)
-	}
+	script.Report(t, cases, err)
 }
 
 // limitDisks sets how much of their disks all nodes want free.

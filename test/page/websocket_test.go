@@ -27,15 +27,7 @@ func TestWebSocketExample(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
-	w, err := cluster.Run(ctx, cluster.Options{Size: 1, Protocols: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := w.Close(); err != nil {
-			t.Error(err)
-		}
-	})
+	w := cluster.RunForTest(ctx, t, cluster.Options{Size: 1, Protocols: true})
 	site := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "<html></html>") }))
 	defer site.Close()
 	program := strings.ReplaceAll(docs.Blocks(string(document))[0].Text, "localhost:15672", w.Nodes[0].HTTP)

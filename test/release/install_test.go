@@ -2,7 +2,6 @@ package release
 
 import (
 	"context"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -13,6 +12,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/httpcall"
 )
 
 // Git is redirected to a local repository with the current sources, and may use no other protocol.
@@ -40,15 +40,7 @@ func installed(t *testing.T, bin string) {
 			t.Errorf("%v prints %q, want %s", args, out, version)
 		}
 	}
-	w, err := cluster.New(cluster.Options{Size: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := w.Close(); err != nil {
-			t.Error(err)
-		}
-	})
+	w := cluster.NewForTest(t, cluster.Options{Size: 1})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	n := w.Nodes[0]
@@ -84,12 +76,7 @@ func installed(t *testing.T, bin string) {
 
 func get(t *testing.T, url string) string {
 	t.Helper()
-	resp, err := http.Get(url)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
+	_, body, err := httpcall.Do(t.Context(), http.DefaultClient, http.MethodGet, url, "")
 	if err != nil {
 		t.Fatal(err)
 	}

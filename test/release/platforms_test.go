@@ -121,15 +121,7 @@ func joins(t *testing.T, program string) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // seconds, where nothing else runs
 	defer cancel()
-	w, err := cluster.New(cluster.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := w.Close(); err != nil {
-			t.Error(err)
-		}
-	}()
+	w := cluster.NewForTest(t, cluster.Options{})
 	other := w.Nodes[2]
 	other.Become(program)
 	begin := time.Now()

@@ -13,6 +13,8 @@ import (
 
 	amqp10 "github.com/Azure/go-amqp"
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/test/httpcall"
 )
 
 // patience is the lifetime of every connection, so that a missing response fails the test.
@@ -84,22 +86,10 @@ func (c *client) request(method, path string, body object, result any) {
 	if body != nil {
 		c.check(json.NewEncoder(&encoded).Encode(body))
 	}
-	req, err := http.NewRequestWithContext(c.t.Context(), method, "http://guest:guest@"+c.HTTP+"/api/"+path, &encoded)
-	c.check(err)
-	req.Header.Set("Content-Type", "application/json")
 	transport := &http.Transport{DisableKeepAlives: true, DisableCompression: true,
 		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return c.Dial(ctx, address) }}
-	resp, err := (&http.Client{Transport: transport, Timeout: patience}).Do(req)
-	c.check(err)
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	c.check(err)
-	if resp.StatusCode/100 != 2 {
-		c.t.Fatalf("%s %s: %s: %s", method, path, resp.Status, text)
-	}
-	if result != nil {
-		c.check(json.Unmarshal(text, result))
-	}
+	api := &http.Client{Transport: transport, Timeout: patience}
+	c.check(httpcall.JSON(c.t.Context(), api, method, "http://guest:guest@"+c.HTTP+"/api/"+path, encoded.String(), result))
 }
 
 // publish sends messages in order, and waits for their outcomes. A full queue may refuse some.

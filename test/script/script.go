@@ -20,6 +20,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"testing"
 )
 
 // maxLine bounds a line of a program, whose why may quote much of what it got.
@@ -150,5 +151,20 @@ func (p *Program) Wait() ([]Case, error) {
 		return nil, fmt.Errorf("%s told no case\n%s", p.name, p.stderr.Bytes())
 	default:
 		return p.cases, fmt.Errorf("%s: %w\n%s", p.name, p.err, p.stderr.Bytes())
+	}
+}
+
+// Report turns a program's cases into subtests, and fails the test if err is not nil.
+func Report(t *testing.T, cases []Case, err error) {
+	t.Helper()
+	for _, c := range cases {
+		t.Run(c.Name, func(t *testing.T) {
+			if c.Err != nil {
+				t.Error(c.Err)
+			}
+		})
+	}
+	if err != nil {
+		t.Error(err)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
-	"io"
 	"net"
 	"net/http"
 	"os"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/warrenmq/warren/test/cluster"
 	"github.com/warrenmq/warren/test/docs"
+	"github.com/warrenmq/warren/test/httpcall"
 	"github.com/warrenmq/warren/test/ports"
 )
 
@@ -72,27 +72,12 @@ func start(t *testing.T) *fixture {
 		ClientPort: f.clientPort, ComponentPort: componentPort, Users: []string{"alice", "bob"}, Components: f.examples["lua"],
 	})
 	f.check(err)
-	f.closeAtEnd(f.prosody)
+	f.prosody.CloseAfter(f)
 	config := filepath.Join(t.TempDir(), "warren.conf")
 	f.check(os.WriteFile(config, []byte(f.examples["ini"]), 0o600))
-	f.warren, err = cluster.New(cluster.Options{Args: []string{"--config", config}})
-	f.check(err)
-	f.closeAtEnd(&f.warren.Set)
+	f.warren = cluster.NewForTest(f, cluster.Options{Args: []string{"--config", config}})
 	f.check(f.warren.Serve(ctx))
 	return f
-}
-
-func (f *fixture) closeAtEnd(s *cluster.Set) {
-	f.Cleanup(func() {
-		for _, n := range s.Nodes {
-			if f.Failed() {
-				f.Logf("%s:\n%s", n.Name, n.Log.Tail(30))
-			}
-		}
-		if err := s.Close(); err != nil {
-			f.Error(err)
-		}
-	})
 }
 
 func (f *fixture) await(what string, done func() bool) {
@@ -107,14 +92,7 @@ func (f *fixture) await(what string, done func() bool) {
 
 // get returns the body of a response, or "" if there is none.
 func (f *fixture) get(url string) string {
-	request, err := http.NewRequestWithContext(f.ctx, http.MethodGet, url, nil)
-	f.check(err)
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return ""
-	}
-	defer response.Body.Close()
-	body, _ := io.ReadAll(response.Body) // the caller polls
+	_, body, _ := httpcall.Do(f.ctx, http.DefaultClient, http.MethodGet, url, "") // the caller polls
 	return string(body)
 }
 

@@ -2,13 +2,12 @@ package diff
 
 import (
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/httpcall"
 )
 
 // Short is what a node may lack.
@@ -69,18 +68,8 @@ func (s *S) limit(what Short, value string, nodes []int) {
 			continue
 		}
 		path := fmt.Sprintf("http://warren/api/warren/nodes/n%d/limits/%s", i+1, what)
-		req, err := http.NewRequestWithContext(s.ctx, http.MethodPut, path, strings.NewReader(fmt.Sprintf(`{"value":%q}`, value)))
-		if err != nil {
+		if err := httpcall.JSON(s.ctx, client, http.MethodPut, path, fmt.Sprintf(`{"value":%q}`, value), nil); err != nil {
 			s.stop("%v", err)
-		}
-		resp, err := client.Do(req)
-		if err != nil {
-			s.stop("%v", err)
-		}
-		answer, _ := io.ReadAll(resp.Body)
-		resp.Body.Close()
-		if resp.StatusCode >= 300 {
-			s.stop("limit of %s: %s %s", what, resp.Status, answer)
 		}
 	}
 }

@@ -85,37 +85,6 @@ func (ch *Channel) ExpectN(n int) []Item {
 	return all
 }
 
-// ExpectSorted records the next n things in the order of their text, for what
-// has no order of its own. Delivery tags are left out of it.
-func (ch *Channel) ExpectSorted(n int) []Item {
-	s := ch.s()
-	mark := len(s.lines)
-	var all []Item
-	for range n {
-		if ch.closed || ch.conn.over {
-			break
-		}
-		it, ok, ended := ch.conn.take(ch.number, answerLimit, func(Item) bool { return true })
-		if !ok {
-			if ended {
-				ch.conn.finish()
-				break
-			}
-			s.stop("%s: %d of %d frames came", ch.name(), len(all), n)
-		}
-		all = append(all, it)
-		shown := it
-		if d, ok := it.Method.(*wire.BasicDeliver); ok {
-			untagged := *d
-			untagged.DeliveryTag = 0
-			shown.Method = &untagged
-		}
-		ch.record(shown)
-	}
-	slices.Sort(s.lines[mark:])
-	return all
-}
-
 func (ch *Channel) await(what string, wanted func(Item) bool) Item {
 	s := ch.s()
 	switch {

@@ -18,8 +18,8 @@
 //
 // Channel.Do sends a method and records its answer, or the close that came
 // instead; Send waits for nothing, Answer gets the answer later. What comes when
-// it comes (deliveries, returns, confirms, basic.cancel) waits until Expect,
-// ExpectN or, where there is no order, ExpectSorted records it; Confirms is for
+// it comes (deliveries, returns, confirms, basic.cancel) waits until Expect
+// or ExpectN records it; Confirms is for
 // acks whose grouping does not matter. Quiet says that nothing else came, as of a
 // round trip to the channel and to queues. Nothing sleeps for what can be asked:
 // Eventually, Await, S.Queue and S.Gone ask until it is so and record only that;

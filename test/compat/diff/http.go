@@ -1,12 +1,13 @@
 package diff
 
 import (
-	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
+
+	"github.com/warrenmq/warren/test/httpcall"
 )
 
 // Reply is the answer to a request of the management API.
@@ -60,34 +61,19 @@ func (s *S) request(method, path string, body any) (int, []byte) {
 
 // requestOf is one to a node.
 func (s *S) requestOf(node int, method, path string, body any) (int, []byte) {
-	var in io.Reader
+	var in string
 	if body != nil {
 		b, err := json.Marshal(body)
 		if err != nil {
 			panic(fmt.Sprintf("%s %s: %v", method, path, err))
 		}
-		in = bytes.NewReader(b)
+		in = string(b)
 	}
-	host := s.broker.HTTP
-	if host == "" {
-		host = "warren"
-	}
-	req, err := http.NewRequestWithContext(s.ctx, method, "http://"+host+path, in)
-	if err != nil {
-		panic(fmt.Sprintf("%s %s: %v", method, path, err))
-	}
-	req.SetBasicAuth("guest", "guest")
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := s.broker.clients[node].Do(req)
+	status, answer, err := httpcall.Do(s.ctx, s.broker.clients[node], method, "http://guest:guest@"+cmp.Or(s.broker.HTTP, "warren")+path, in)
 	if err != nil {
 		s.stop("%s %s: %v", method, path, err)
 	}
-	defer resp.Body.Close()
-	answer, err := io.ReadAll(resp.Body)
-	if err != nil {
-		s.stop("%s %s: %v", method, path, err)
-	}
-	return resp.StatusCode, answer
+	return status, answer
 }
 
 // prepare makes a request that has to succeed, and undoes it after the run.

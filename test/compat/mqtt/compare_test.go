@@ -70,13 +70,9 @@ func TestScenarios(t *testing.T) {
 	}
 	var warren []*cluster.Node
 	if *record == "" {
-		warren = start(t, func(ctx context.Context) (*cluster.Set, error) {
-			w, err := cluster.Run(ctx, cluster.Options{Protocols: true})
-			if err != nil {
-				return nil, err
-			}
-			return &w.Set, nil
-		})
+		ctx, cancel := startContext(t)
+		defer cancel()
+		warren = transcript.StartBroker(ctx, t, "")
 	}
 	for _, reference := range []struct {
 		name      string

@@ -48,20 +48,5 @@ func TestScenarios(t *testing.T) {
 func startBroker(t *testing.T) []*cluster.Node {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	var set *cluster.Set
-	if *record != "" {
-		var err error
-		options := cluster.RabbitMQOptions{Size: 1, Prefix: *record, Plugins: []string{"rabbitmq_management", "rabbitmq_stomp"}}
-		if set, err = cluster.RunRabbitMQWith(ctx, options); err != nil {
-			t.Fatal(err)
-		}
-	} else {
-		w, err := cluster.Run(ctx, cluster.Options{Protocols: true})
-		if err != nil {
-			t.Fatal(err)
-		}
-		set = &w.Set
-	}
-	transcript.CloseAfter(t, set)
-	return set.Nodes
+	return transcript.StartBroker(ctx, t, *record, "rabbitmq_management", "rabbitmq_stomp")
 }

@@ -1,15 +1,18 @@
 package transcript
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
-	"strings"
+	"testing"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/httpcall"
 )
 
 // AMQP opens a channel on a new connection.
@@ -24,16 +27,10 @@ func (s *Script) AMQP() *amqp.Channel {
 
 // API calls the HTTP API.
 func (s *Script) API(method, path, body string) (status int, response []byte) {
-	req, err := http.NewRequest(method, "http://"+s.Node().HTTP+"/api/"+s.Expand(path), strings.NewReader(s.Expand(body)))
+	target := "http://guest:guest@" + s.Node().HTTP + "/api/" + s.Expand(path)
+	status, response, err := httpcall.Do(context.Background(), &http.Client{Timeout: Timeout}, method, target, s.Expand(body))
 	s.Check(err)
-	req.SetBasicAuth("guest", "guest")
-	req.Header.Set("Content-Type", "application/json")
-	resp, err := (&http.Client{Timeout: Timeout}).Do(req)
-	s.Check(err)
-	defer resp.Body.Close()
-	response, err = io.ReadAll(resp.Body)
-	s.Check(err)
-	return resp.StatusCode, response
+	return status, response
 }
 
 // Change calls the HTTP API, which must succeed.
@@ -89,4 +86,24 @@ func (s *Script) AwaitDeleted(queue string) {
 		status, _ := s.API("GET", QueuePath(queue), "")
 		return status == http.StatusNotFound
 	})
+}
+
+// StartBroker starts three Warren nodes. If rabbitMQDir is set, it starts the RabbitMQ installed there instead.
+func StartBroker(ctx context.Context, t *testing.T, rabbitMQDir string, plugins ...string) []*cluster.Node {
+	var set *cluster.Set
+	if rabbitMQDir != "" {
+		var err error
+		set, err = cluster.RunRabbitMQWith(ctx, cluster.RabbitMQOptions{Size: 1, Prefix: rabbitMQDir, Plugins: plugins})
+		if err != nil {
+			t.Fatal(err)
+		}
+	} else {
+		w, err := cluster.Run(ctx, cluster.Options{Protocols: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		set = &w.Set
+	}
+	CloseAfter(t, set)
+	return set.Nodes
 }
