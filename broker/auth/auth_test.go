@@ -73,8 +73,8 @@ func TestLogin(t *testing.T) {
 		{"no password", "PLAIN", []byte("\x00anna"), tcp("::1"), "", ErrMalformed, "response invalid"},
 		{"a third part", "PLAIN", []byte("\x00anna\x00geheim\x00"), tcp("::1"), "", ErrMalformed, "response invalid"},
 		{"an empty response", "PLAIN", nil, tcp("::1"), "", ErrMalformed, "response invalid"},
-		{"AMQPLAIN with a field that is no string", "AMQPLAIN", append(amqplain("LOGIN", "anna", "PASSWORD", "geheim"), "\x01XI\x00\x00\x00\x01"...), tcp("::1"), "anna", nil, ""},
-		{"a LOGIN that is no string", "AMQPLAIN", append(amqplain("PASSWORD", "geheim"), "\x05LOGINI\x00\x00\x00\x01"...), tcp("::1"), "", ErrMalformed,
+		{"AMQPLAIN with a non-string field", "AMQPLAIN", append(amqplain("LOGIN", "anna", "PASSWORD", "geheim"), "\x01XI\x00\x00\x00\x01"...), tcp("::1"), "anna", nil, ""},
+		{"a non-string LOGIN", "AMQPLAIN", append(amqplain("PASSWORD", "geheim"), "\x05LOGINI\x00\x00\x00\x01"...), tcp("::1"), "", ErrMalformed,
 			"AMQPLAIN auth info uses unsupported type for LOGIN or PASSWORD field"},
 		{"no LOGIN", "AMQPLAIN", amqplain("PASSWORD", "geheim"), tcp("::1"), "", ErrMalformed,
 			"AMQPLAIN auth info is missing LOGIN or PASSWORD field"},
@@ -172,11 +172,11 @@ func TestExpressions(t *testing.T) {
 		want                 bool
 	}{
 		{"the empty expression is the empty name", "", "", true},
-		{"the empty expression is no name", "", "q", false},
+		{"the empty expression does not match a name", "", "q", false},
 		{"an expression is found anywhere", "in", "main", true},
 		{"an expression may look ahead", "^(?!amq[.])", "q", true},
-		{"what looks ahead refuses, too", "^(?!amq[.])", "amq.q", false},
-		{"what is no expression grants nothing", "(", "(", false},
+		{"a lookahead can deny access", "^(?!amq[.])", "amq.q", false},
+		{"an invalid expression grants nothing", "(", "(", false},
 	} {
 		for range 2 { // the second pass uses the cached pattern
 			if got := c.grants(tt.expression, tt.on); got != tt.want {
@@ -209,14 +209,14 @@ func TestTopicAccess(t *testing.T) {
 	}{
 		{"an exchange without one", anna.CheckTopicAccess(Write, Resource{VHost: "/", Name: "free", Exchange: true}, "k"), ""},
 		{"the key fits", anna.CheckTopicAccess(Write, confined, "anna./.k"), ""},
-		{"a name means itself", odd.CheckTopicAccess(Write, confined, "a+./.k"), ""},
-		{"a name is no expression", odd.CheckTopicAccess(Write, confined, "aaa./.k"),
+		{"a name matches literally", odd.CheckTopicAccess(Write, confined, "a+./.k"), ""},
+		{"a name is not parsed as an expression", odd.CheckTopicAccess(Write, confined, "aaa./.k"),
 			"write access to topic 'aaa./.k' in exchange 'confined' in vhost '/' refused for user 'a+'"},
 		{"the key does not fit", anna.CheckTopicAccess(Write, confined, "bob./.k"),
 			"write access to topic 'bob./.k' in exchange 'confined' in vhost '/' refused for user 'anna'"},
 		{"the empty expression grants nothing", anna.CheckTopicAccess(Read, confined, "k"),
 			"read access to topic 'k' in exchange 'confined' in vhost '/' refused for user 'anna'"},
-		{"nobody is confined", known(t, New(Config{User: anyone}), "anna").CheckTopicAccess(Read, confined, "k"), ""},
+		{"no topic permissions are configured", known(t, New(Config{User: anyone}), "anna").CheckTopicAccess(Read, confined, "k"), ""},
 	} {
 		switch {
 		case tt.err == nil && tt.want == "":

@@ -42,10 +42,10 @@ func TestB12CachedLogins(t *testing.T) {
 		refusals bool
 		want     int // backend calls for three logins, the last after the cache entry expires
 	}{
-		{"who is known", nil, false, 2},
-		{"who is refused", errors.New("no"), false, 3},
-		{"who is refused, and that is kept", errors.New("no"), true, 2},
-		{"who could not be asked for", away, true, 3},
+		{"accepted login", nil, false, 2},
+		{"rejected login", errors.New("no"), false, 3},
+		{"rejected login, with denials cached", errors.New("no"), true, 2},
+		{"unavailable backend", away, true, 3},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			b := &counted{err: tt.err}
@@ -128,14 +128,14 @@ func TestB12CachedPermissions(t *testing.T) {
 	})
 }
 
-// ending is a Rights with an expiry time.
-type ending struct {
+// expiringRights is a Rights with an expiry time.
+type expiringRights struct {
 	*counted
 	end time.Time
 }
 
-func (e ending) Expires() time.Time                            { return e.end }
-func (e ending) Renew(context.Context, string) (Rights, error) { return e, nil }
+func (e expiringRights) Expires() time.Time                            { return e.end }
+func (e expiringRights) Renew(context.Context, string) (Rights, error) { return e, nil }
 
 // Renewing a secret drops the tags of the old one, even if the old one never expires.
 func TestB19RenewalDropsTagsOfTheOldSecret(t *testing.T) {
@@ -143,11 +143,11 @@ func TestB19RenewalDropsTagsOfTheOldSecret(t *testing.T) {
 		rights Rights
 		stay   bool
 	}{
-		"with an end":      {ending{&counted{}, time.Now().Add(time.Hour)}, false},
-		"without one":      {ending{&counted{}, time.Time{}}, false},
-		"and remembered":   {Remember(ending{&counted{}, time.Time{}}, time.Minute, false), false},
-		"of no secret":     {&counted{}, true},
-		"which are cached": {Remember(&counted{}, time.Minute, false), true},
+		"with an expiry time": {expiringRights{&counted{}, time.Now().Add(time.Hour)}, false},
+		"without one":         {expiringRights{&counted{}, time.Time{}}, false},
+		"and remembered":      {Remember(expiringRights{&counted{}, time.Time{}}, time.Minute, false), false},
+		"not from a secret":   {&counted{}, true},
+		"which are cached":    {Remember(&counted{}, time.Minute, false), true},
 	} {
 		id := &Identity{known: &counted{}, grants: []grant{{"", c.rights}}}
 		if next, err := id.Renew(t.Context(), "next"); err != nil || (next.known != nil) != c.stay {
@@ -159,7 +159,7 @@ func TestB19RenewalDropsTagsOfTheOldSecret(t *testing.T) {
 func TestB12CacheEntriesExpireWithCredentials(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &counted{granted: true}
-		r := Remember(ending{b, time.Now().Add(time.Second)}, time.Minute, true)
+		r := Remember(expiringRights{b, time.Now().Add(time.Second)}, time.Minute, true)
 		for _, want := range []int{1, 1, 2} {
 			r.MayEnter("/")
 			if b.asked != want {

@@ -17,8 +17,8 @@ import (
 	"testing"
 )
 
-// shown returns the state of a TLS connection with a client certificate.
-func shown(t *testing.T, verified bool) *tls.ConnectionState {
+// clientCertState returns the state of a TLS connection with a client certificate.
+func clientCertState(t *testing.T, verified bool) *tls.ConnectionState {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -55,7 +55,7 @@ func shown(t *testing.T, verified bool) *tls.ConnectionState {
 }
 
 func TestB9UserNameFromCertificate(t *testing.T) {
-	good := shown(t, true)
+	good := clientCertState(t, true)
 	for _, tt := range []struct {
 		name  string
 		login CertLogin
@@ -66,11 +66,11 @@ func TestB9UserNameFromCertificate(t *testing.T) {
 		{"the common name", CertLogin{From: CommonName}, good, "anna"},
 		{"a DNS name", CertLogin{From: SubjectAltName}, good, "one.example"},
 		{"the second one", CertLogin{From: SubjectAltName, SANIndex: 1}, good, "two.example"},
-		{"a third one, which there is not", CertLogin{From: SubjectAltName, SANIndex: 2}, good, ""},
+		{"an index out of range", CertLogin{From: SubjectAltName, SANIndex: 2}, good, ""},
 		{"an address", CertLogin{From: SubjectAltName, SANType: SANEmail}, good, "anna@example"},
 		{"a URI", CertLogin{From: SubjectAltName, SANType: SANURI}, good, "spiffe://warren/anna"},
 		{"an IP address", CertLogin{From: SubjectAltName, SANType: SANIP}, good, "10.0.0.1"},
-		{"a certificate that nobody has checked", CertLogin{}, shown(t, false), ""},
+		{"an unverified certificate", CertLogin{}, clientCertState(t, false), ""},
 		{"no certificate", CertLogin{}, &tls.ConnectionState{}, ""},
 	} {
 		c := New(Config{

@@ -35,7 +35,7 @@ func Trusted(name string, vhost func(name string) bool) *Identity {
 }
 
 // InternalIdentity returns the identity of an internal user, without a login. A user that does not exist has no
-// permissions. clientID is that of an MQTT client, or "".
+// permissions. clientID is the MQTT client ID, or "".
 func (c *Checker) InternalIdentity(user, clientID string) *Identity {
 	return &Identity{Name: user, vhost: c.cfg.VHost, grants: []grant{{c.Name(), &stored{c, user, clientID}}}}
 }
@@ -111,7 +111,7 @@ func (id *Identity) CheckTopicAccess(a Access, exchange Resource, routingKey str
 func (id *Identity) AnyTopic(exchange Resource) bool {
 	return !slices.ContainsFunc(id.grants, func(g grant) bool {
 		s, known := g.permissions.(*stored)
-		return !known || s.confined(exchange)
+		return !known || s.hasTopicPermission(exchange)
 	})
 }
 
@@ -161,7 +161,7 @@ func (id *Identity) Renew(ctx context.Context, secret string) (*Identity, error)
 			return nil, &Error{Kind: ErrNotAllowed, Text: "New secret was refused by one of the backends", Reason: err.Error()}
 		}
 		next.grants[i].permissions = rights
-		if ofSecret(g.permissions) {
+		if fromSecret(g.permissions) {
 			next.known = nil // tags from the old secret must not outlive it
 		}
 	}

@@ -58,8 +58,8 @@ func (s *stored) May(a Access, r Resource) (bool, error) {
 	return ok && s.c.grants(p.expression(a), r.PermissionName()), nil
 }
 
-// confined says whether there is a topic permission for the exchange.
-func (s *stored) confined(exchange Resource) bool {
+// hasTopicPermission says whether there is a topic permission for the exchange.
+func (s *stored) hasTopicPermission(exchange Resource) bool {
 	if s.c.cfg.TopicPermission == nil {
 		return false
 	}

@@ -23,7 +23,7 @@ type Attempt struct {
 	// and PLAIN takes User and Password in place of Response.
 	WithoutSASL    bool
 	User, Password string
-	// ClientID and VHost are those of an MQTT client. See Credentials.
+	// ClientID and VHost are set only for MQTT clients. See Credentials.
 	ClientID, VHost string
 }
 

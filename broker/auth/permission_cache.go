@@ -86,8 +86,8 @@ func (r *cachedPermissions) Renew(ctx context.Context, secret string) (Rights, e
 	return Remember(next, r.time, r.refusals), nil
 }
 
-// ofSecret reports whether r, which may be wrapped in a cache, comes from a renewable secret.
-func ofSecret(r Rights) bool {
+// fromSecret reports whether r, which may be wrapped in a cache, comes from a renewable secret.
+func fromSecret(r Rights) bool {
 	if kept, is := r.(*cachedPermissions); is {
 		r = kept.Rights
 	}

@@ -18,15 +18,15 @@ type verified struct {
 
 	// Only one PBKDF2 hash is computed at a time, so a brute-force attack uses at most one CPU core. Logins first queue
 	// by user name, so an attack on one account delays few others.
-	hashing turn
-	byName  [64]turn
+	hashing fifoLock
+	byName  [64]fifoLock
 	names   maphash.Seed
 }
 
-// turn is a FIFO lock.
-type turn chan struct{}
+// fifoLock is a FIFO lock.
+type fifoLock chan struct{}
 
-func (t turn) take(ctx context.Context) error {
+func (t fifoLock) take(ctx context.Context) error {
 	select {
 	case t <- struct{}{}:
 		return nil
@@ -35,12 +35,12 @@ func (t turn) take(ctx context.Context) error {
 	}
 }
 
-func (t turn) end() { <-t }
+func (t fifoLock) end() { <-t }
 
 func newVerified() *verified {
-	v := &verified{hashing: make(turn, 1), names: maphash.MakeSeed()}
+	v := &verified{hashing: make(fifoLock, 1), names: maphash.MakeSeed()}
 	for i := range v.byName {
-		v.byName[i] = make(turn, 1)
+		v.byName[i] = make(fifoLock, 1)
 	}
 	v.right.Max = cachedMax
 	rand.Read(v.salt[:]) // never fails
@@ -54,7 +54,7 @@ func (v *verified) check(ctx context.Context, u *User, password string) (bool, e
 		return true, nil
 	}
 	if u.HashingAlgorithm == PBKDF2 {
-		for _, t := range []turn{v.byName[maphash.String(v.names, u.Name)%uint64(len(v.byName))], v.hashing} {
+		for _, t := range []fifoLock{v.byName[maphash.String(v.names, u.Name)%uint64(len(v.byName))], v.hashing} {
 			if err := t.take(ctx); err != nil {
 				return false, err
 			}

@@ -38,10 +38,10 @@ func TestVerifiedPasswordIsCached(t *testing.T) {
 func TestPasswordChangeInvalidatesTheCache(t *testing.T) {
 	first := User{Name: "u", PasswordHash: NewPasswordHash(SHA512, "old"), HashingAlgorithm: SHA512}
 	for name, next := range map[string]User{
-		"it is changed":       {Name: "u", PasswordHash: NewPasswordHash(SHA512, "new"), HashingAlgorithm: SHA512},
-		"it is cleared":       {Name: "u", HashingAlgorithm: SHA512},
-		"another algorithm":   {Name: "u", PasswordHash: first.PasswordHash, HashingAlgorithm: SHA256},
-		"the user is no more": {},
+		"it is changed":        {Name: "u", PasswordHash: NewPasswordHash(SHA512, "new"), HashingAlgorithm: SHA512},
+		"it is cleared":        {Name: "u", HashingAlgorithm: SHA512},
+		"another algorithm":    {Name: "u", PasswordHash: first.PasswordHash, HashingAlgorithm: SHA256},
+		"the user was deleted": {},
 	} {
 		u := first
 		c := New(Config{User: func(name string) (User, bool) { return u, u.Name == name }})

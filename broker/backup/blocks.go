@@ -35,7 +35,7 @@ type blockWriter struct {
 	w      io.Writer
 	block  []byte // space for the header, and the data so far
 	offset int64  // bytes written
-	sum    uint32 // of the data in all earlier blocks
+	sum    uint32 // checksum of the data in all earlier blocks
 	err    error
 }
 
@@ -78,7 +78,7 @@ func (b *blockWriter) flush() {
 type blockReader struct {
 	r      io.Reader
 	offset int64  // bytes read
-	sum    uint32 // of the data in all blocks so far
+	sum    uint32 // checksum of the data in all blocks so far
 	block  []byte
 	data   []byte // the unread part of block
 	joined []byte // holds a value that spans blocks

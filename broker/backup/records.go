@@ -40,8 +40,8 @@ type Header struct {
 	ID            [16]byte // random; it identifies the backup
 	Created       time.Time
 	Cluster       string // name of the source cluster
-	WarrenVersion string // of the node that wrote the backup
-	Level         uint64 // of the source cluster; its messages may need this level
+	WarrenVersion string // version of the node that wrote the backup
+	Level         uint64 // the source cluster's level, which its messages may need
 	VHost         string // if set, the backup has the messages of only this virtual host
 	Queue         string // if set, the backup has the messages of only this queue
 	// EstimatedMessages and EstimatedBytes predict Totals.Messages and Totals.BodyBytes, for progress reports.
@@ -81,7 +81,7 @@ func (k Kind) Hidden() bool { return k == KindDelayed || k == KindHistory }
 // ones, and then the DeadLettered ones. An empty queue has a section too.
 type Queue struct {
 	VHost    string
-	Name     string // of the exchange if Kind is hidden
+	Name     string // the exchange's name if Kind is hidden
 	Kind     Kind
 	Paused   bool
 	Captured time.Time

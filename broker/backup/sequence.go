@@ -11,7 +11,7 @@ type sequence struct {
 	started bool
 	totals  Totals
 	queue   Queue  // the current section
-	seen    uint64 // of its messages
+	seen    uint64 // messages seen so far
 	lastSeq uint64
 	awaited uint64 // deduplication records that the section still lacks
 }

@@ -13,7 +13,7 @@ const MaxRecordIDs = 4096
 type Window struct {
 	ExchangeSerial uint64 // in the source cluster; 0 for the queue's own window
 	Exchange       string // empty for the queue's own window, or if the exchange no longer deduplicated
-	Header         string // that the IDs were read from; empty for the default
+	Header         string // the header that the IDs came from; empty for the default
 	Entries        []byte // as in queue.WindowPart
 }
 

@@ -7,7 +7,7 @@ import (
 
 // Summary lists the contents of a valid backup.
 type Summary struct {
-	Version uint32 // of the format
+	Version uint32 // format version
 	Header  Header
 	Totals  Totals
 	Bytes   int64 // size of the file

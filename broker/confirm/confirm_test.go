@@ -31,7 +31,7 @@ func TestSplitReceiptIsConfirmedOnce(t *testing.T) {
 		var told heard
 		part := Receipt{Confirms: &told, Tag: 7, MayFail: true}.Split(3)
 		if !part.MayFail {
-			t.Errorf("%s: a part of what may fail may not", name)
+			t.Errorf("%s: Split lost MayFail", name)
 		}
 		for i, tags := range c.calls {
 			if len(told.tags) > 0 {
@@ -40,7 +40,7 @@ func TestSplitReceiptIsConfirmedOnce(t *testing.T) {
 			part.Confirms.Confirmed(tags, c.errs[i])
 		}
 		if !slices.Equal(told.tags, []uint64{7}) || !errors.Is(told.err, c.want) {
-			t.Errorf("%s: told %v, %v; want 7, %v", name, told.tags, told.err, c.want)
+			t.Errorf("%s: confirmed %v, %v; want 7, %v", name, told.tags, told.err, c.want)
 		}
 	}
 }

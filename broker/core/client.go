@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// Conn is what the core needs from a front end's connection.
+// Conn is the core's interface to a front end's connection.
 type Conn interface {
 	// Blocked reports that a publish waits for a resource alarm or a full storage quota, or with "" that the wait is
 	// over. It is called on the client's goroutine, and must not block.
@@ -41,7 +41,7 @@ type Conn interface {
 type Status struct {
 	Closing bool
 	Pending int  // bytes of responses that the client has not read
-	Stalled bool // so many are pending that the connection is not being read
+	Stalled bool // reading is paused because too many are pending
 }
 
 // Client is one connection of any protocol.

@@ -21,7 +21,7 @@ import (
 // replaced by the defaults in the comments.
 type Config struct {
 	Publisher     Publisher
-	Capacity      Capacity // of Publisher; nil: it never blocks
+	Capacity      Capacity // the Publisher's capacity; nil if it never blocks
 	Definitions   Definitions
 	Queues        Queues
 	Authenticator Authenticator
@@ -37,12 +37,13 @@ type Config struct {
 	Cleanup   Cleanup        // nil: declares do not wait for pending removals
 	Events    Events         // nil: there are no events
 	Firehose  Firehose       // nil: nothing is traced
-	Stats     *stats.Node    // nil: counters that nobody reads
+	Stats     *stats.Node    // if nil, the counts are discarded
 	Logger    *slog.Logger   // default slog.Default()
 	// ChannelsElsewhere counts a user's channels on other nodes, within its own timeout. It is called only for users
 	// with a channel limit.
 	ChannelsElsewhere func(ctx context.Context, user string) int
-	// Changed is told of each change that a client makes to the definitions, except for exclusive server-named queues.
+	// Changed is called for each change that a client makes to the definitions, except for exclusive server-named
+	// queues.
 	Changed func(*Info, topology.Change)
 	// Replicas returns the names of the nodes that hold a queue, with "" for an unknown leader. nil: only this node.
 	Replicas func(*topology.Queue) (leader string, replicas []string)
@@ -55,24 +56,24 @@ type Config struct {
 
 	LoginPenalty   time.Duration // how long a client is kept after a refused login: 3 s
 	WriteTimeout   time.Duration // for a write to a client that is not reading; default 30 s
-	CallTimeout    time.Duration // of a call to Definitions or Queues: 5 s
+	CallTimeout    time.Duration // per call to Definitions or Queues; default 5 s
 	PublishTimeout time.Duration // until a publish that waits for the Lease fails: 30 s; negative: never
 	// ConsumerTimeout is how long a delivery may stay unacknowledged, unless the consumer or its queue sets
 	// a timeout: 30 min; negative: forever.
 	ConsumerTimeout time.Duration
 
 	MaxConnections   int    // 50,000
-	MaxChannels      int    // of all connections together; 0: no limit
-	MaxConsumers     int    // of one session; 0: no limit
-	MaxMessageBytes  uint64 // of a body: 16 MiB
-	MaxPropertyBytes int    // of a message's encoded properties, which must fit an AMQP frame: 131,052
+	MaxChannels      int    // across all connections; 0: no limit
+	MaxConsumers     int    // per session; 0: no limit
+	MaxMessageBytes  uint64 // body size limit; default 16 MiB
+	MaxPropertyBytes int    // encoded properties must fit one AMQP frame; default 131,052
 	// AssemblyBytes limits the partial messages and open transactions of one connection: 4 * MaxMessageBytes.
 	AssemblyBytes uint64
 	// AssemblyTotal limits them for all connections together: 1 GiB. Above it, a connection that has more than its
 	// share cannot buffer more.
 	AssemblyTotal uint64
-	// DeliveryWindow is the byte credit of a consumer: 1 MiB. DeliveryBudget is that of all consumers of a
-	// connection together: 16 MiB. Consumers beyond the budget get a small window.
+	// DeliveryWindow is the byte credit per consumer (default 1 MiB). DeliveryBudget is the total credit per connection
+	// (default 16 MiB). Consumers beyond the budget get a small window.
 	DeliveryWindow, DeliveryBudget int64
 
 	// Unsampled says that Broker.Sample is never called, so active connections need not be tracked for it.

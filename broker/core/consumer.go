@@ -223,9 +223,9 @@ func (s *Session) checkConsumers(ctx context.Context) {
 	}
 }
 
-// Shutdown closes the session in order, for a client that waits to be told. It closes the Consumers as Consumer.Close
-// does, and deletes their unused auto-delete queues. It then waits up to CallTimeout until the session's publishes and
-// settlements have taken effect, and returns an error if they have not.
+// Shutdown closes the session gracefully, for a client that waits for a response. It closes the Consumers as
+// Consumer.Close does, and deletes their unused auto-delete queues. It then waits up to CallTimeout until the session's
+// publishes and settlements have taken effect, and returns an error if they have not.
 func (s *Session) Shutdown(ctx context.Context, outcome leader.Answer) error {
 	ctx, cancel := s.c.CallContext(ctx)
 	defer cancel()

@@ -14,9 +14,9 @@ type tally struct {
 	acks      [len(stats.QueueTypes) + 1]uint64 // by stats.QueueType
 	sizes     stats.SizeTally
 
-	exchange      *topology.Exchange // of the last publish
+	exchange      *topology.Exchange // target of the last publish
 	exchangeStats *stats.Exchange
-	in, out       uint64 // of that exchange
+	in, out       uint64 // message counts for that exchange
 }
 
 func (s *Session) pendingTally() *tally {

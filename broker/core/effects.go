@@ -162,9 +162,9 @@ func (c *Client) AwaitReleased(ctx context.Context, released []Subscription) {
 	}
 }
 
-// AwaitClosed waits for the requeues of released subscriptions and the effects of stopped sessions, before the client
-// is told that they are closed. What is not committed when ctx times out is logged, and the node keeps retrying it.
-// Any goroutine may call it.
+// AwaitClosed waits for the requeues of released subscriptions and the effects of stopped sessions, before the close is
+// confirmed to the client. Operations that are uncommitted when ctx times out are logged, and the node keeps retrying
+// them. Any goroutine may call it.
 func (c *Client) AwaitClosed(ctx context.Context, released []Subscription, sessions ...*Session) (err error) {
 	for i := 0; i < len(released) && err == nil; i++ {
 		err = released[i].Settled(ctx)

@@ -29,7 +29,7 @@ const (
 	Internal           Kind = 541 // includes timeouts
 )
 
-// Error is a failure as a client is told about it.
+// Error is a failure that is reported to a client.
 type Error struct {
 	Kind  Kind
 	Text  string // RabbitMQ's explanation; empty for some Internal errors
@@ -55,7 +55,7 @@ const MaintenanceReason = "Node was put into maintenance mode"
 var (
 	// ErrCredentialExpired is passed to Conn.Disconnect when a client's token expires.
 	ErrCredentialExpired = &Error{Kind: Forced, Text: "credential expired"}
-	// ErrShutdown is what a front end tells its clients when the node stops.
+	// ErrShutdown is reported to clients when the node stops.
 	ErrShutdown = &Error{Kind: Forced, Text: "broker forced connection closure with reason 'shutdown'"}
 	// ErrSessionStopped is returned by Route if the session was stopped while the publish waited for an alarm.
 	ErrSessionStopped = errors.New("the session is stopped")

@@ -28,7 +28,7 @@ var flowReasons = [stats.WaitCauses]string{
 	stats.WaitClient:   "the client is not reading from its socket",
 }
 
-// flow is what other goroutines can see of a publisher's waits.
+// flow exposes a publisher's backpressure state to other goroutines.
 type flow struct {
 	alarm    atomic.Pointer[string] // the reason, while an alarm blocks the publisher
 	queue    confirm.Wait           // for room in a queue's publish buffer
@@ -95,11 +95,11 @@ type flowMonitor struct {
 	logged [stats.WaitCauses]time.Time
 }
 
-// flowState is what the monitor remembers of a connection from its last sample.
+// flowState is the monitor's last sample of a connection.
 type flowState struct {
 	active     bool
 	cause      stats.WaitCause
-	since      time.Time // of the cause
+	since      time.Time // when the cause began
 	logged     bool
 	outputFull bool
 	awaited    map[*Session]uint64 // how many publishes each session had made, if some had no outcome

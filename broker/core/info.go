@@ -31,7 +31,7 @@ type Info struct {
 	ChannelMax       uint16
 	FrameMax         uint32
 	Heartbeat        time.Duration
-	ContainerID      string // of an AMQP 1.0 client
+	ContainerID      string // AMQP 1.0 only
 
 	// Set only in listings.
 	State         string // "running", "blocked" by an alarm, "flow" while publishes wait for another cause, or "closing"
@@ -69,7 +69,7 @@ type ChannelInfo struct {
 	State           string // "running", "flow" while the client has paused it, or "closing"
 	Confirms        bool
 	Transactional   bool
-	Prefetch        int // of new consumers
+	Prefetch        int // applies to new consumers
 	SharedLimit     int // prefetch of all consumers together
 	Consumers       int
 	Unacked         int

@@ -26,7 +26,7 @@ type LinkInfo struct {
 	Handle         uint32
 	Name           string
 	Address        string // the target of an incoming link, "" if it is null, or the source of an outgoing link
-	SettleMode     string // of the sender: "unsettled", "settled" or "mixed"
+	SettleMode     string // the sender's mode: "unsettled", "settled" or "mixed"
 	MaxMessageSize uint64 // 0: no limit
 	DeliveryCount  uint32
 	Credit         uint32

@@ -22,15 +22,15 @@ const quotaPatience = time.Second
 type clientQuotas struct {
 	quota.Publisher
 	checking   bool             // in Session.Check
-	owner      queue.Owner      // of the user; 0 until it is needed
-	extensions queue.Extensions // of the message that was routed last
+	owner      queue.Owner      // identifies the user; 0 until it is needed
+	extensions queue.Extensions // extensions of the last routed message
 }
 
-// quotaFlow is what other goroutines can see of a publisher's waits for quotas.
+// quotaFlow exposes a publisher's quota waits to other goroutines.
 type quotaFlow struct {
 	full      atomic.Pointer[quota.Cause] // while a full storage quota blocks the publisher
 	throttled confirm.Wait                // the other waits, which are short
-	last      atomic.Pointer[quota.Cause] // of the latest of those
+	last      atomic.Pointer[quota.Cause] // cause of the latest wait
 }
 
 // throttleCause is the cause of the short waits. There must have been one.
@@ -81,7 +81,8 @@ func (c *Client) setOwner(m *queue.Message) {
 	m.Extensions = q.extensions
 }
 
-// waitForQuotas waits until the message is admitted. A client that was told that it is blocked stays blocked until then.
+// waitForQuotas waits until the message is admitted. A client that has received a blocked notification stays blocked
+// until then.
 func (c *Client) waitForQuotas(ctx context.Context, p *Publication, queues int, w quota.Wait) error {
 	f, began := &c.flow.quota, time.Now()
 	var giveUp <-chan time.Time

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// blockedConn records what its client is told.
+// blockedConn records the notifications sent to its client.
 type blockedConn struct {
 	coretest.Conn
 	told    []string

@@ -18,7 +18,7 @@ type Publication struct {
 	// Message needs Exchange, RoutingKey, Properties and Body. Route sets the priority and the TTL from the
 	// properties. The strings must be immutable, and the byte slices are only borrowed.
 	Message queue.Message
-	View    message.View // of Message
+	View    message.View // a view of Message
 	// Reliable says that the client will learn the outcome, from a confirm or a commit. Such a message is routed
 	// only with the metadata lease.
 	Reliable  bool

@@ -36,7 +36,7 @@ type Session struct {
 	// Used only by the client's goroutine.
 	routes        *routing.Cache
 	writable      writableExchanges
-	replyQueue    string // of the direct reply-to consumer
+	replyQueue    string // the direct reply-to consumer's queue
 	tally         *tally // nil until the first publish or acknowledgement
 	settlements   settlements
 	committed     bool // the settlements that follow were applied by a transaction
@@ -50,7 +50,7 @@ type Session struct {
 	messages  stats.Messages
 	history   stats.History // uses stats.MessageSchema
 	stopped   atomic.Bool
-	lastTag   atomic.Uint64 // of its Consumers' deliveries
+	lastTag   atomic.Uint64 // last delivery tag used by its Consumers
 
 	consumers []*Consumer // changed only by the client's goroutine, under Client.mu
 }

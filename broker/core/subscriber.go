@@ -67,7 +67,7 @@ type ConsumeOptions struct {
 	Exclusive bool
 	Prefetch  int            // 0: no limit
 	Arguments map[string]any // such as x-priority and x-filter; must not be changed
-	Filters   filter.Set     // of an AMQP 1.0 consumer, which has no x-filter
+	Filters   filter.Set     // for AMQP 1.0 consumers, which have no x-filter
 	// DiscardUnselected says that the queue exists only for this subscription, so no other consumer would take the
 	// messages that x-filter does not select. Session.Consume then receives all messages and skips those itself.
 	DiscardUnselected bool

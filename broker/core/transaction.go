@@ -25,7 +25,7 @@ type Transaction struct {
 	bytes       uint64 // reserved
 }
 
-// txMessageBytes is what a buffered message costs in addition to its contents.
+// txMessageBytes is the memory overhead of a buffered message.
 const txMessageBytes = 512
 
 // Begin returns an empty transaction. It can be used again after a commit or a rollback.

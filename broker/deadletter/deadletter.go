@@ -87,7 +87,7 @@ func record(headers []wire.Entry, s *queue.Settings, reason queue.Reason, died t
 	this := Death{Queue: s.Name, Reason: reason.String()}
 	previous = slices.IndexFunc(earlier, func(d Death) bool { return d.Queue == this.Queue && d.Reason == this.Reason })
 	if previous >= 0 {
-		this.entry = counted(earlier[previous].entry)
+		this.entry = incrementCount(earlier[previous].entry)
 		earlier = slices.Delete(earlier, previous, previous+1)
 	} else {
 		this.entry = entry(&this, died, m, cc)
@@ -130,8 +130,8 @@ func entry(d *Death, died time.Time, m *queue.Message, cc []string) []byte {
 	return table
 }
 
-// counted returns a copy of an x-death entry with its count incremented.
-func counted(entry []byte) []byte {
+// incrementCount returns a copy of an x-death entry with its count incremented.
+func incrementCount(entry []byte) []byte {
 	entry = slices.Clone(entry)
 	fields, err := wire.SplitTable(entry[1:])
 	if err != nil {

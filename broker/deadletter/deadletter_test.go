@@ -16,7 +16,7 @@ import (
 
 var died = time.Unix(1_700_000_000, 999_000_000)
 
-func properties0(t testing.TB, p wire.Properties) []byte {
+func encodeProperties(t testing.TB, p wire.Properties) []byte {
 	t.Helper()
 	raw, err := p.Append(nil)
 	if err != nil {
@@ -47,7 +47,7 @@ func write(t testing.TB, s queue.Settings, reason queue.Reason, at time.Time, m 
 func TestFirstXDeathEncoding(t *testing.T) {
 	m := queue.Message{
 		Exchange: "ex", RoutingKey: "k", TTL: 60 * time.Second,
-		Properties: properties0(t, wire.Properties{
+		Properties: encodeProperties(t, wire.Properties{
 			ContentType: "text/plain", Headers: wire.Table{"z": int32(1), "CC": []any{"c"}}, DeliveryMode: 2, Priority: 3,
 			CorrelationID: "c", ReplyTo: "r", Expiration: "60000", MessageID: "m", Timestamp: time.Unix(5, 0), AppID: "a",
 		}),
@@ -118,7 +118,7 @@ func TestXDeathAcrossSeveralQueues(t *testing.T) {
 
 func TestPublisherXDeathIsIgnored(t *testing.T) {
 	forged := []any{wire.Table{"queue": "q", "reason": "rejected", "count": int64(41)}}
-	m := queue.Message{RoutingKey: "k", TTL: queue.NoTTL, Properties: properties0(t, wire.Properties{Headers: wire.Table{"x-death": forged, "x-first-death-queue": "forged", "other": true}})}
+	m := queue.Message{RoutingKey: "k", TTL: queue.NoTTL, Properties: encodeProperties(t, wire.Properties{Headers: wire.Table{"x-death": forged, "x-first-death-queue": "forged", "other": true}})}
 	headers := parsed(t, write(t, queue.Settings{Name: "q", DeadLetters: true}, queue.Rejected, died, m).Message.Properties).Headers
 	deaths := headers["x-death"].([]any)
 	if len(deaths) != 1 || deaths[0].(wire.Table)["count"] != int64(1) || headers["x-first-death-queue"] != "q" || headers["other"] != true {
@@ -130,13 +130,13 @@ func TestPublisherXDeathIsIgnored(t *testing.T) {
 }
 
 func TestRoutingKeys(t *testing.T) {
-	m := queue.Message{RoutingKey: "k", Blind: []string{"b"}, TTL: queue.NoTTL, Properties: properties0(t, wire.Properties{Headers: wire.Table{"CC": []any{"c", int32(1), "d"}}})}
+	m := queue.Message{RoutingKey: "k", Blind: []string{"b"}, TTL: queue.NoTTL, Properties: encodeProperties(t, wire.Properties{Headers: wire.Table{"CC": []any{"c", int32(1), "d"}}})}
 	s := queue.Settings{Name: "q", DeadLetters: true}
 
 	own := write(t, s, queue.Rejected, died, m)
 	headers := parsed(t, own.Message.Properties).Headers
 	if keys := headers["x-death"].([]any)[0].(wire.Table)["routing-keys"]; !reflect.DeepEqual(keys, []any{"k", "c", "d"}) {
-		t.Errorf("routing-keys %v: CC is told, BCC is not", keys)
+		t.Errorf("routing-keys %v: want CC but not BCC", keys)
 	}
 	if !slices.Equal(own.Keys, []string{"c", "d", "b"}) || own.Message.RoutingKey != "k" || headers["CC"] == nil {
 		t.Errorf("without a dead-letter key: %q and %q, CC %v", own.Message.RoutingKey, own.Keys, headers["CC"])
@@ -216,9 +216,9 @@ func TestElapsedDelayHeader(t *testing.T) {
 // headers that dead-lettering owns may change.
 func FuzzWrite(f *testing.F) {
 	f.Add([]byte{0, 0}, true, "k", true)
-	f.Add(properties0(f, wire.Properties{Headers: wire.Table{"CC": []any{"a"}, "x-death": []any{wire.Table{"queue": "q", "reason": "expired", "count": int64(3)}}}, Expiration: "5", MessageID: "m", ClusterID: "c"}), true, "k", false)
-	f.Add(properties0(f, wire.Properties{ContentType: "t", ReplyTo: "r", UserID: "u"}), false, "", true)
-	f.Add(properties0(f, wire.Properties{Headers: numberedHeaders(wire.TableEntriesMax)}), false, "k", false)
+	f.Add(encodeProperties(f, wire.Properties{Headers: wire.Table{"CC": []any{"a"}, "x-death": []any{wire.Table{"queue": "q", "reason": "expired", "count": int64(3)}}}, Expiration: "5", MessageID: "m", ClusterID: "c"}), true, "k", false)
+	f.Add(encodeProperties(f, wire.Properties{ContentType: "t", ReplyTo: "r", UserID: "u"}), false, "", true)
+	f.Add(encodeProperties(f, wire.Properties{Headers: numberedHeaders(wire.TableEntriesMax)}), false, "k", false)
 	f.Fuzz(func(t *testing.T, raw []byte, before bool, key string, keyed bool) {
 		p, err := wire.ParseAcceptedProperties(raw)
 		if err != nil || len(key) > 255 {

@@ -23,11 +23,11 @@ func numberedHeaders(n int) wire.Table {
 func TestRepeatedDeathsKeepEveryHeader(t *testing.T) {
 	for _, n := range []int{1017, 1018, 1020, wire.TableEntriesMax} {
 		sent := numberedHeaders(n)
-		m := queue.Message{TTL: queue.NoTTL, Properties: properties0(t, wire.Properties{Headers: sent})}
+		m := queue.Message{TTL: queue.NoTTL, Properties: encodeProperties(t, wire.Properties{Headers: sent})}
 		for death := range maxDeaths + 1 {
 			m = write(t, queue.Settings{Name: fmt.Sprint("q", death), DeadLetters: true}, queue.Rejected, died, m).Message
 		}
-		got := message.Stored(m.Properties).Headers() // what a headers exchange routes by
+		got := message.Stored(m.Properties).Headers() // the headers used for routing
 		if deaths, _ := got["x-death"].([]any); len(got) != n+7 || len(deaths) != maxDeaths || got["x-first-death-queue"] != "q0" {
 			t.Fatalf("%d headers became %d, with %d deaths, the first in %v", n, len(got), len(deaths), got["x-first-death-queue"])
 		}
@@ -42,7 +42,7 @@ func TestRepeatedDeathsKeepEveryHeader(t *testing.T) {
 // The routing-keys of a death are the routing key and all CC keys, which is one more than an array may hold.
 func TestAFullCCHeaderSurvivesADeath(t *testing.T) {
 	cc := slices.Repeat([]any{"k"}, wire.ArrayEntriesMax)
-	m := queue.Message{TTL: queue.NoTTL, Properties: properties0(t, wire.Properties{Headers: wire.Table{"CC": cc}})}
+	m := queue.Message{TTL: queue.NoTTL, Properties: encodeProperties(t, wire.Properties{Headers: wire.Table{"CC": cc}})}
 	for range 2 {
 		l := write(t, queue.Settings{Name: "q", DeadLetters: true}, queue.Rejected, died, m)
 		if m = l.Message; len(l.Keys) != len(cc) {
@@ -60,7 +60,7 @@ func TestALetterBeyondTheOldHeaderLimitWaitsForLevel2(t *testing.T) {
 	}{{1017, level.First, true}, {1018, level.First, false}, {1018, level.Second, true}}
 	for _, test := range tests {
 		d, p := expired, &fakePublisher{}
-		d.Message.Properties = properties0(t, wire.Properties{Headers: numberedHeaders(test.headers)})
+		d.Message.Properties = encodeProperties(t, wire.Properties{Headers: numberedHeaders(test.headers)})
 		heard := routed(t, &fakeRoutes{queues: []queue.ID{2}}, p, letters, d, 0, func(c *Config) {
 			c.Level = func() uint64 { return test.level }
 		})

@@ -33,7 +33,7 @@ func (r *Router) route(j *job) (m *queue.Message, now, later []queue.ID, delay t
 	routed := r.cfg.Routes.Route(s.VHost, m.Exchange, m.RoutingKey, l.Keys, new(message.Of(m)))
 	if routed.Exchange == nil {
 		if !r.ledgerWarns(s) {
-			r.once("dead-letter exchange does not exist; dead-lettered messages "+fate(s), "vhost", s.VHost, "queue", s.Name, "exchange", m.Exchange)
+			r.logOnce("dead-letter exchange does not exist; dead-lettered messages "+unroutableAction(s), "vhost", s.VHost, "queue", s.Name, "exchange", m.Exchange)
 		}
 		return m, nil, nil, 0, nil
 	}
@@ -41,7 +41,7 @@ func (r *Router) route(j *job) (m *queue.Message, now, later []queue.ID, delay t
 	j.cycles = len(cycles) > 0
 	if j.cycles && (len(now)+len(routed.Delayed) > 0 || !r.ledgerWarns(s)) {
 		for _, name := range cycles {
-			r.once("dead-letter cycle detected; messages are not routed back to this queue", "queue", name)
+			r.logOnce("dead-letter cycle detected; messages are not routed back to this queue", "queue", name)
 		}
 	}
 	return m, now, routed.Delayed, routed.Delay, nil
@@ -61,8 +61,8 @@ func (r *Router) readable(m *queue.Message) error {
 	return level.Require(fmt.Sprintf("a message with more than %d headers", wire.TableEntriesMax), level.Second, r.cfg.Level())
 }
 
-// fate describes, for the log, how a queue treats unroutable dead letters.
-func fate(s *queue.Settings) string {
+// unroutableAction describes, for the log, how a queue treats unroutable dead letters.
+func unroutableAction(s *queue.Settings) string {
 	if s.DeadLettersWait {
 		return "wait until it is declared"
 	}
@@ -140,7 +140,7 @@ func (r *Router) routeMoved(j *job) (m *queue.Message, now, later []queue.ID, de
 		return &next, r.cfg.Routes.Route(j.settings.VHost, "", to.Queue, nil, new(message.View)).Queues, nil, 0, nil
 	}
 	if to == (leader.Destination{}) {
-		return nil, nil, nil, 0, errNowhere
+		return nil, nil, nil, 0, errUnroutable
 	}
 	next.Exchange = to.Exchange
 	also := append(keysOf(p.Headers, "CC"), next.Blind...)
@@ -166,8 +166,8 @@ func (r *Router) markMoved(m *queue.Message) {
 // maxLogged limits how many distinct warnings once remembers.
 const maxLogged = 1024
 
-// once suppresses repeats of a log line that would otherwise appear for every message.
-func (r *Router) once(text string, args ...any) {
+// logOnce suppresses repeats of a log line that would otherwise appear for every message.
+func (r *Router) logOnce(text string, args ...any) {
 	var key strings.Builder
 	key.WriteString(text)
 	for _, a := range args {

@@ -22,8 +22,8 @@ const targetTimeout = 2 * time.Second
 // errStopped means that the node is shutting down. The next leader resends the message.
 var errStopped = errors.New("dead-lettering has stopped")
 
-// errNowhere means that a message is unroutable but must not be dropped.
-var errNowhere = errors.New("the message is not routed to any queue")
+// errUnroutable means that a message is unroutable but must not be dropped.
+var errUnroutable = errors.New("the message is not routed to any queue")
 
 // errAvoided means that a target was skipped because it is known to be full or unresponsive.
 var errAvoided = errors.New("the dead-letter target is full or not responding")
@@ -164,13 +164,13 @@ func (r *Router) drain(on source, l *lane) {
 	}
 }
 
-// wanted reports whether the queue still has a destination for dead letters. The policy that set its dead-letter
+// hasDestination reports whether the queue still has a destination for dead letters. The policy that set its dead-letter
 // exchange may have been removed.
-func wanted(s *queue.Settings) bool { return s.DeadLetters || s.Delays != "" }
+func hasDestination(s *queue.Settings) bool { return s.DeadLetters || s.Delays != "" }
 
 // send publishes a dead letter to the targets that do not have it yet.
 func (r *Router) send(j *job) {
-	if j.dead.To == nil && !wanted(&j.settings) { // otherwise it would go to the default exchange
+	if j.dead.To == nil && !hasDestination(&j.settings) { // otherwise it would go to the default exchange
 		j.drop(queue.DeadLetterNoTarget)
 		return
 	}
@@ -181,13 +181,13 @@ func (r *Router) send(j *job) {
 	m, now, later, delay, err := r.route(j)
 	if err == nil && j.dead.To == nil && len(now)+len(later) > 0 {
 		if err := r.readable(m); err != nil {
-			r.once("dead-lettering of a message is postponed until all nodes are upgraded", "vhost", j.settings.VHost, "queue", j.settings.Name, "error", err.Error())
+			r.logOnce("dead-lettering of a message is postponed until all nodes are upgraded", "vhost", j.settings.VHost, "queue", j.settings.Name, "error", err.Error())
 			j.done(err) // its queue sends it again
 			return
 		}
 	}
 	if j.dead.To != nil && (err != nil || len(now)+len(later) == 0) { // an operator's mistake must not lose the message
-		j.done(fmt.Errorf("%w: %w", leader.ErrNotMoved, cmp.Or(err, errNowhere)))
+		j.done(fmt.Errorf("%w: %w", leader.ErrNotMoved, cmp.Or(err, errUnroutable)))
 		return
 	}
 	if err != nil {
@@ -196,7 +196,7 @@ func (r *Router) send(j *job) {
 		return
 	}
 	if len(now)+len(later) == 0 && j.settings.DeadLettersWait && len(j.dead.Safe) == 0 {
-		j.done(errNowhere) // the source queue retries, and a binding may exist by then
+		j.done(errUnroutable) // the source queue retries, and a binding may exist by then
 		return
 	}
 	now, later = j.missing(now), j.missing(later)

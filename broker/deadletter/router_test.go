@@ -138,7 +138,7 @@ func TestADeadLetterGoesToEveryTarget(t *testing.T) {
 	p := &fakePublisher{}
 	heard := routed(t, &fakeRoutes{queues: []queue.ID{2, 3}}, p, letters, expired, 0, nil)
 	if !slices.Equal(p.queues(), []queue.ID{2, 3}) || len(heard) != 1 || heard[0] != nil {
-		t.Errorf("went to %v, done heard %v", p.queues(), heard)
+		t.Errorf("went to %v, result %v", p.queues(), heard)
 	}
 	if m := p.got[0].m; m.Exchange != "dlx" || !m.Died || m.TTL != queue.NoTTL {
 		t.Errorf("%+v", m)
@@ -152,14 +152,14 @@ func TestUnroutableDeadLetterIsDropped(t *testing.T) {
 		settings queue.Settings
 		routes   fakeRoutes
 	}{
-		"the exchange is missing":      {missing, fakeRoutes{queues: []queue.ID{2}}},
-		"there is no route":            {letters, fakeRoutes{}},
-		"it would come back by itself": {letters, fakeRoutes{queues: []queue.ID{1}}},
+		"the exchange is missing": {missing, fakeRoutes{queues: []queue.ID{2}}},
+		"there is no route":       {letters, fakeRoutes{}},
+		"it would form a cycle":   {letters, fakeRoutes{queues: []queue.ID{1}}},
 	} {
 		p := &fakePublisher{}
 		heard := routed(t, &c.routes, p, c.settings, expired, 0, nil)
 		if len(p.queues()) != 0 || len(heard) != 1 || heard[0] != nil {
-			t.Errorf("%s: went to %v, done heard %v", name, p.queues(), heard)
+			t.Errorf("%s: went to %v, result %v", name, p.queues(), heard)
 		}
 	}
 }
@@ -176,11 +176,11 @@ func TestADeadLetterMayWaitForARoute(t *testing.T) {
 		safe     []queue.ID
 		want     error
 	}{
-		"the exchange is missing":         {missing, fakeRoutes{queues: []queue.ID{2}}, nil, errNowhere},
-		"there is no route":               {waits, fakeRoutes{}, nil, errNowhere},
-		"it would come back by itself":    {waits, fakeRoutes{queues: []queue.ID{1}}, nil, errNowhere},
+		"the exchange is missing":         {missing, fakeRoutes{queues: []queue.ID{2}}, nil, errUnroutable},
+		"there is no route":               {waits, fakeRoutes{}, nil, errUnroutable},
+		"it would form a cycle":           {waits, fakeRoutes{queues: []queue.ID{1}}, nil, errUnroutable},
 		"the routes went once one had it": {waits, fakeRoutes{}, []queue.ID{2}, nil},
-		"all that there are have it":      {waits, fakeRoutes{queues: []queue.ID{2}}, []queue.ID{2}, nil},
+		"all targets already have it":     {waits, fakeRoutes{queues: []queue.ID{2}}, []queue.ID{2}, nil},
 		"there is no exchange any more":   {queue.Settings{VHost: "/", Name: "q1", DeadLettersWait: true}, fakeRoutes{}, nil, nil},
 	} {
 		d := expired
@@ -188,7 +188,7 @@ func TestADeadLetterMayWaitForARoute(t *testing.T) {
 		p := &fakePublisher{}
 		heard := routed(t, &c.routes, p, c.settings, d, 0, nil)
 		if len(p.queues()) != 0 || len(heard) != 1 || !errors.Is(heard[0], c.want) {
-			t.Errorf("%s: went to %v, done heard %v", name, p.queues(), heard)
+			t.Errorf("%s: went to %v, result %v", name, p.queues(), heard)
 		}
 	}
 }
@@ -214,7 +214,7 @@ func TestStaleDefinitionsDoNotDropDeadLetters(t *testing.T) {
 		routes := &fakeRoutes{}
 		heard := routed(t, routes, p, letters, expired, 2*time.Minute, func(c *Config) { behind(c, routes) })
 		if !slices.Equal(p.queues(), []queue.ID{2}) || len(heard) != 1 || heard[0] != nil {
-			t.Errorf("%s: went to %v, done heard %v", name, p.queues(), heard)
+			t.Errorf("%s: went to %v, result %v", name, p.queues(), heard)
 		}
 	}
 }
@@ -225,21 +225,21 @@ func TestPartitionedNodeDoesNotDropDeadLetters(t *testing.T) {
 		c.Current = func(context.Context) error { return cut }
 	})
 	if len(heard) != 1 || !errors.Is(heard[0], cut) {
-		t.Errorf("done heard %v", heard)
+		t.Errorf("result %v", heard)
 	}
 }
 
 func TestDeadLetterWithoutAnExchangeIsDropped(t *testing.T) {
 	for name, s := range map[string]queue.Settings{
-		"its policy was cleared when letters were pending": {VHost: "/", Name: "q1"},
-		"the key that is left leads somewhere":             {VHost: "/", Name: "q1", HasDeadLetterKey: true, DeadLetterKey: "q2"},
+		"the policy was cleared with dead letters pending": {VHost: "/", Name: "q1"},
+		"the remaining key has a route":                    {VHost: "/", Name: "q1", HasDeadLetterKey: true, DeadLetterKey: "q2"},
 	} {
 		p := &fakePublisher{}
 		rejected := expired
 		rejected.Reason = queue.Rejected
 		heard := routed(t, &fakeRoutes{byDefault: []queue.ID{2}}, p, s, rejected, 0, nil)
 		if len(p.queues()) != 0 || len(heard) != 1 || heard[0] != nil {
-			t.Errorf("%s: went to %v, done heard %v", name, p.queues(), heard)
+			t.Errorf("%s: went to %v, result %v", name, p.queues(), heard)
 		}
 	}
 }
@@ -277,7 +277,7 @@ func TestDeadLetterForAFullTargetIsRetried(t *testing.T) {
 		heard := routed(t, &fakeRoutes{queues: c.to}, p, letters, d, time.Minute, nil)
 		var full *leader.Full
 		if len(heard) != 1 || !errors.As(heard[0], &full) || full.Target != 9 || !errors.Is(heard[0], c.err) || len(p.at) != c.asked {
-			t.Errorf("%s: asked %d times, done heard %v", name, len(p.at), heard)
+			t.Errorf("%s: asked %d times, result %v", name, len(p.at), heard)
 			continue
 		}
 		slices.Sort(full.Safe)
@@ -303,11 +303,11 @@ func TestDelayedMessageIsRoutedWithItsDelayNegated(t *testing.T) {
 	routes := &fakeRoutes{after: []queue.ID{1, 2}}
 	d := leader.Dead{Reason: queue.Expired, Died: died, Message: queue.Message{
 		Exchange: "delayed", RoutingKey: "k", Blind: []string{"b"}, TTL: 5 * time.Second,
-		Properties: properties0(t, wire.Properties{Headers: wire.Table{"x-delay": int32(5000), "CC": []any{"c"}}, Expiration: "70", AppID: "a"}),
+		Properties: encodeProperties(t, wire.Properties{Headers: wire.Table{"x-delay": int32(5000), "CC": []any{"c"}}, Expiration: "70", AppID: "a"}),
 	}}
 	heard := routed(t, routes, p, queue.Settings{VHost: "/", Name: "amq.delayed.delayed", Delays: "delayed"}, d, 0, nil)
 	if !slices.Equal(p.queues(), []queue.ID{1, 2}) || len(heard) != 1 || heard[0] != nil || !slices.Equal(routes.keys, []string{"delayed", "k", "c", "b"}) {
-		t.Fatalf("went to %v by %q, done heard %v", p.queues(), routes.keys, heard)
+		t.Fatalf("went to %v by %q, result %v", p.queues(), routes.keys, heard)
 	}
 	m := p.got[0].m
 	got := parsed(t, m.Properties)
@@ -340,13 +340,13 @@ func TestMovedMessageReachesItsDestination(t *testing.T) {
 		"with another key":        {leader.Destination{Exchange: "dlx", HasKey: true}, dead.Message, fakeRoutes{queues: []queue.ID{2}}, []queue.ID{2}, []string{""}, nil},
 		"to where it died":        {leader.Destination{Back: true}, letter.Message, fakeRoutes{byDefault: []queue.ID{1}}, []queue.ID{1}, []string{"q1"}, nil},
 		"back, and never died":    {leader.Destination{Back: true}, dead.Message, fakeRoutes{byDefault: []queue.ID{1}}, nil, nil, errNeverDied},
-		"where no queue is":       {leader.Destination{Exchange: "dlx"}, dead.Message, fakeRoutes{}, nil, []string{"k"}, errNowhere},
+		"where no queue is":       {leader.Destination{Exchange: "dlx"}, dead.Message, fakeRoutes{}, nil, []string{"k"}, errUnroutable},
 		"where the queue is full": {leader.Destination{Queue: "q9"}, dead.Message, fakeRoutes{byDefault: []queue.ID{9}}, nil, []string{"q9"}, errFull},
 	} {
 		p := &fakePublisher{full: true}
 		heard := routed(t, &c.route, p, queue.Settings{VHost: "/", Name: "any"}, leader.Dead{To: &c.to, Message: c.m}, 0, nil)
 		if !slices.Equal(p.queues(), c.went) || !slices.Equal(c.route.keys, c.keys) || len(heard) != 1 || !errors.Is(heard[0], c.err) {
-			t.Errorf("%s: went to %v by %q, done heard %v", name, p.queues(), c.route.keys, heard)
+			t.Errorf("%s: went to %v by %q, result %v", name, p.queues(), c.route.keys, heard)
 		}
 		for _, got := range p.got {
 			if string(got.m.Properties) != string(c.m.Properties) || (c.to.Exchange == "" && got.m.Exchange != c.m.Exchange) {
@@ -360,7 +360,7 @@ func TestADeadLetterMayBeDelayed(t *testing.T) {
 	p := &fakePublisher{}
 	heard := routed(t, &fakeRoutes{later: []queue.ID{5}, queues: []queue.ID{2}}, p, letters, expired, 0, nil)
 	if !slices.Equal(p.queues(), []queue.ID{2, 5}) || len(heard) != 1 || p.got[0].m.TTL != queue.NoTTL || p.got[1].m.TTL != time.Minute {
-		t.Errorf("%+v, done heard %v", p.got, heard)
+		t.Errorf("%+v, result %v", p.got, heard)
 	}
 }
 
@@ -408,14 +408,14 @@ func TestUnresponsiveTargetsDoNotBlockOthers(t *testing.T) {
 		time.Sleep(time.Minute)
 		mu.Lock()
 		if want := []string{"second: <nil>", "first: target queues [7 8] are not responding"}; !slices.Equal(heard, want) || !slices.Equal(slices.Sorted(slices.Values(p.queues())), []queue.ID{2, 3, 8}) {
-			t.Errorf("heard %q, went to %v", heard, p.queues())
+			t.Errorf("results %q, went to %v", heard, p.queues())
 		}
 		heard = nil
 		mu.Unlock()
 		close(p.awake)
 		synctest.Wait()
 		if len(heard) != 2 || heard[1] != "first: <nil>" || len(p.queues()) != 4 || len(r.lanes) != 0 {
-			t.Errorf("heard %q, went to %v, %d lanes", heard, p.queues(), len(r.lanes))
+			t.Errorf("results %q, went to %v, %d lanes", heard, p.queues(), len(r.lanes))
 		}
 	})
 }

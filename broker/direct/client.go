@@ -19,7 +19,7 @@ type Client struct {
 	cancel  context.CancelCauseFunc
 	client  *core.Client
 	session *core.Session
-	outcome chan error     // of the publish in flight
+	outcome chan error     // result of the publish in flight
 	unacked []core.Fetched // by tag minus 1, without their messages
 }
 

@@ -68,7 +68,7 @@ func TestPublishIsConfirmedAndCanBeFetched(t *testing.T) {
 			}
 		}
 		if _, ok, err := c.Get("q", false); ok || err != nil {
-			t.Fatalf("of an empty queue: %v, %v", ok, err)
+			t.Fatalf("get from an empty queue: %v, %v", ok, err)
 		}
 		c.Close()
 		again := r.open(t, r.guest) // unacknowledged messages are requeued before Close returns
@@ -133,6 +133,6 @@ func TestAClientEndsWithItsContext(t *testing.T) {
 	defer c.Close()
 	time.AfterFunc(50*time.Millisecond, cancel)
 	if _, err := c.Publish(&Message{RoutingKey: "q", Properties: []byte{0, 0}}); err == nil {
-		t.Error("a publish that nobody confirmed has returned")
+		t.Error("Publish returned without a confirm")
 	}
 }

@@ -53,7 +53,7 @@ func Actor(ctx context.Context) string {
 // Recorder collects the events of changes to definitions and users, so that they can be published after the
 // changes have taken effect. The zero value is ready.
 type Recorder struct {
-	Actor  string // of the events that follow; "" is the broker
+	Actor  string // the user that later events are attributed to; "" is the broker
 	events []event
 }
 

@@ -24,7 +24,7 @@ type upstreamBinding struct {
 // bindingCopier tracks which bindings a link has copied to its upstream.
 type bindingCopier struct {
 	maxHops                        int16
-	cluster, vhost, exchange       string // of the downstream; exchange is in the form that x-bound-from uses
+	cluster, vhost, exchange       string // downstream names; exchange is in the form that x-bound-from uses
 	upstreamCluster, upstreamVHost string
 
 	local  map[*topology.Binding]*upstreamBinding // nil for a binding that must not travel further

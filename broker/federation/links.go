@@ -25,7 +25,7 @@ const internalPurpose = "x-internal-purpose"
 type Link struct {
 	VHost    string
 	Type     string
-	Name     string // of the local exchange or queue
+	Name     string // the local exchange or queue
 	Policy   string
 	Upstream Upstream
 	Err      error // the stored upstream, set or policy is malformed

@@ -18,7 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/worker"
 )
 
-// Config is what links need from their node.
+// Config holds the dependencies of federation links.
 type Config struct {
 	// Client is the base configuration of all connections.
 	Client amqpclient.Config

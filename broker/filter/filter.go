@@ -39,7 +39,7 @@ type Stream struct {
 // Filter is a compiled filter. It is not safe for concurrent use.
 type Filter struct {
 	expr   selector.Expr
-	size   int // of the selector's text, which bounds the number of operations
+	size   int // length of the selector's text, which bounds the number of operations
 	fields *selector.Fields
 	names  []source // by field
 

@@ -81,7 +81,7 @@ func Load(text string, stream *Stream, now func() time.Time) (*Filter, error) {
 // compiledSet is a Set as expressions.
 type compiledSet struct {
 	parts   []part
-	size    int // of the filters, which bounds the number of operations
+	size    int // total filter size, which bounds the number of operations
 	message sections
 	scratch []byte // holds a converted message
 }

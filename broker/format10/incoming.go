@@ -20,7 +20,7 @@ const maxKeptBytes = 16 << 10
 // Incoming turns the payloads of transfers into stored messages. The zero value is ready. It reuses its buffers, and
 // is not safe for concurrent use.
 type Incoming struct {
-	To, Subject []byte // of the last message; nil if absent; they point into its payload
+	To, Subject []byte // slices of the last message's payload; nil if absent
 
 	properties []byte
 	extensions queue.Extensions

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// Delivery is what a queue knows about one delivery of a message.
+// Delivery holds the queue's metadata for one delivery of a message.
 type Delivery struct {
 	Redelivered bool
 	Failed      uint32 // the header's delivery-count

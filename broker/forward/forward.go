@@ -69,7 +69,7 @@ type Confirm struct {
 	Outcome Outcome
 }
 
-// Outcome is what the destination did with a message.
+// Outcome is the destination's response to a message.
 type Outcome uint8
 
 // The outcomes.

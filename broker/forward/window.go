@@ -11,7 +11,7 @@ import (
 // entry is a message that has been received and not yet confirmed.
 type entry struct {
 	Message
-	order       int64 // of arrival
+	order       int64 // arrival order
 	counted     bool  // the source has counted a failed delivery of it
 	settled     bool  // the source no longer has it
 	unsendable  bool  // Rewrite failed

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// originAccess is what the web page that opens a WebSocket may do.
+// originAccess is the access granted to the web page that opens a WebSocket.
 type originAccess int
 
 const (

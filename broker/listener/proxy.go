@@ -141,7 +141,7 @@ func readProxyBinary(r io.Reader) (h proxyHeader, err error) {
 		return h, fmt.Errorf("invalid version 2 header % x", head)
 	}
 	h.local = head[0]&0xf == 0
-	size := map[byte]int{0x11: 4, 0x21: 16}[head[1]] // of an IP address
+	size := map[byte]int{0x11: 4, 0x21: 16}[head[1]] // IP address length
 	var addresses [2 * (16 + 2)]byte
 	addrs := addresses[:2*(size+2)]
 	if size == 0 || h.local {

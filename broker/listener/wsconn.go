@@ -41,7 +41,7 @@ type wsConn struct {
 	mu            sync.Mutex
 	readDeadline  time.Time // as set by the handler
 	writeDeadline time.Time // as set by the handler
-	idleDeadline  time.Time // of the latest read; zero without an idle timeout
+	idleDeadline  time.Time // deadline of the latest read; zero without an idle timeout
 	pongs         []byte    // frames for sendPongs, which is running or about to if there are any
 	closeStatus   ws.StatusCode
 	closing       bool

@@ -18,7 +18,7 @@ type wsDecoder struct {
 	rejectText bool
 	onPing     func(payload []byte) // must not retain the payload
 
-	header    [ws.MaxHeaderSize]byte // of the next frame
+	header    [ws.MaxHeaderSize]byte // the next frame's header
 	headerLen int
 	reader    bytes.Reader           // over header
 	scratch   [ws.MaxHeaderSize]byte // for ws.ReadHeaderBuffer
@@ -29,7 +29,7 @@ type wsDecoder struct {
 
 	fragmented bool   // a message is incomplete
 	text       bool   // the current message is text
-	size       int64  // of the current message
+	size       int64  // size of the current message
 	partial    []byte // an incomplete UTF-8 sequence at the end of the text so far
 }
 

@@ -26,15 +26,15 @@ func addColumn[T any](s *scrape, list func() []T, labels func([]byte, *T) []byte
 	}})
 }
 
-// columned writes the columns at the start of a response, in the text format that the handler negotiated and set in the
+// columnWriter writes the columns at the start of a response, in the text format that the handler negotiated and set in the
 // Content-Type header.
-type columned struct {
+type columnWriter struct {
 	http.ResponseWriter
 	columns []column
 	begun   bool
 }
 
-func (c *columned) Write(b []byte) (int, error) {
+func (c *columnWriter) Write(b []byte) (int, error) {
 	if !c.begun {
 		c.begun = true
 		open := strings.HasPrefix(c.Header().Get("Content-Type"), "application/openmetrics-text")
@@ -91,12 +91,12 @@ var escapes = strings.NewReplacer(`\`, `\\`, "\n", `\n`, `"`, `\"`)
 // escaped escapes a label value for both text formats. AMQP names may be invalid UTF-8.
 func escaped(name string) string { return escapes.Replace(strings.ToValidUTF8(name, "\uFFFD")) }
 
-// answer writes the response. If the request has name[] parameters, only those families are included.
-func (s *scrape) answer(w http.ResponseWriter, r *http.Request) {
+// respond writes the response. If the request has name[] parameters, only those families are included.
+func (s *scrape) respond(w http.ResponseWriter, r *http.Request) {
 	names := r.URL.Query()["name[]"]
 	columns := slices.DeleteFunc(s.columns, func(c column) bool { return (len(names) > 0 && !slices.Contains(names, c.name)) || c.count() == 0 })
 	if len(columns) > 0 {
-		w = &columned{ResponseWriter: w, columns: columns}
+		w = &columnWriter{ResponseWriter: w, columns: columns}
 	}
 	s.s.text(s.sorted()).ServeHTTP(w, r)
 }

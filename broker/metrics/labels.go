@@ -14,7 +14,7 @@ func repairLabels(values iter.Seq[*string]) {
 	var suspect []*string
 	first, ambiguous := make(map[string]string), make(map[string]bool) // by repaired value
 	for v := range values {
-		if !strings.ContainsRune(*v, utf8.RuneError) { // which also finds invalid bytes
+		if !strings.ContainsRune(*v, utf8.RuneError) { // RuneError also matches invalid bytes
 			continue
 		}
 		suspect = append(suspect, v)

@@ -312,7 +312,7 @@ func TestNamesOfQueuesAreEscaped(t *testing.T) {
 			}
 		}
 		if accept == openMetrics && lines[len(lines)-1] != "# EOF" {
-			t.Errorf("%s: it does not end with its end", accept)
+			t.Errorf("%s: the end marker is missing", accept)
 		}
 	}
 	if _, body := get(s, "/metrics/per-object?name[]=rabbitmq_queues&name[]=rabbitmq_queue_info", "text/plain"); strings.Count(body, "# TYPE") != 2 {

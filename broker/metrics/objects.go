@@ -40,7 +40,7 @@ type Queue struct {
 	KeyWaiting     uint64      // messages that wait for their key
 	Duplicates     uint64      // dropped by deduplication
 	WindowIDs      uint64      // in its deduplication windows
-	Spilled        uint64      // of an InMemory queue: messages that were moved to disk
+	Spilled        uint64      // messages that an InMemory queue has moved to disk
 	SpilledBytes   uint64      // their size
 	Scheduled      uint64      // messages that are not due yet
 	Oldest         time.Time   // when its first message was published; zero without one
@@ -318,8 +318,8 @@ func (s *scrape) vhostStatus() {
 	})
 }
 
-// named calls f for each exchange, except default and internal exchanges.
-func (s *scrape) named(f func(t *topology.Topology, x *topology.Exchange, labels []string)) {
+// eachExchange calls f for each exchange, except default and internal exchanges.
+func (s *scrape) eachExchange(f func(t *topology.Topology, x *topology.Exchange, labels []string)) {
 	s.s.cfg.View(func(t *topology.Topology) {
 		for _, vhost := range t.VHosts() {
 			for _, x := range t.Exchanges(vhost) {
@@ -332,23 +332,23 @@ func (s *scrape) named(f func(t *topology.Topology, x *topology.Exchange, labels
 }
 
 func (s *scrape) exchangeBindings() {
-	s.named(func(t *topology.Topology, x *topology.Exchange, labels []string) {
+	s.eachExchange(func(t *topology.Topology, x *topology.Exchange, labels []string) {
 		s.Gauge("rabbitmq_exchange_bindings", "Bindings in which the exchange is the source.", float64(len(t.BindingsFrom(x.VHost, x.Name))), labels...)
 	})
 }
 
 func (s *scrape) exchangeNames() {
-	s.named(func(_ *topology.Topology, _ *topology.Exchange, labels []string) {
+	s.eachExchange(func(_ *topology.Topology, _ *topology.Exchange, labels []string) {
 		s.Gauge("rabbitmq_exchange_name", "1 for each exchange.", 1, labels...)
 	})
 }
 
-// single serves per-object scrapes. They can be large, so their concurrency is limited.
-func (s *Server) single(fill func(*scrape, url.Values) error) http.Handler {
+// perObjectHandler serves per-object scrapes. They can be large, so their concurrency is limited.
+func (s *Server) perObjectHandler(fill func(*scrape, url.Values) error) http.Handler {
 	return gzipped.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		select {
-		case s.singles <- struct{}{}:
-			defer func() { <-s.singles }()
+		case s.perObjectSlots <- struct{}{}:
+			defer func() { <-s.perObjectSlots }()
 		default:
 			http.Error(w, "too many concurrent per-object scrapes; try again later", http.StatusServiceUnavailable)
 			return
@@ -360,7 +360,7 @@ func (s *Server) single(fill func(*scrape, url.Values) error) http.Handler {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		c.answer(w, r)
+		c.respond(w, r)
 	}))
 }
 

@@ -29,8 +29,8 @@ const (
 	// scrapes limits concurrent scrapes, and scrapeTime is their timeout.
 	scrapes    = 4
 	scrapeTime = 30 * time.Second
-	// singlesAtOnce limits concurrent per-object scrapes.
-	singlesAtOnce = 2
+	// maxPerObjectScrapes limits concurrent per-object scrapes.
+	maxPerObjectScrapes = 2
 	// headerTime and headerBytes limit what an unauthenticated client may send.
 	headerTime  = 5 * time.Second
 	headerBytes = 16 << 10
@@ -71,10 +71,10 @@ type Config struct {
 
 // Server answers scrapes and probes.
 type Server struct {
-	cfg     Config
-	mux     *http.ServeMux
-	runtime *prometheus.Registry // Go runtime metrics
-	singles chan struct{}        // semaphore for per-object scrapes
+	cfg            Config
+	mux            *http.ServeMux
+	runtime        *prometheus.Registry // Go runtime metrics
+	perObjectSlots chan struct{}        // semaphore for per-object scrapes
 }
 
 // New makes a Server.
@@ -89,17 +89,17 @@ func New(cfg Config) (*Server, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
 	}
-	s := &Server{cfg: cfg, mux: http.NewServeMux(), runtime: prometheus.NewRegistry(), singles: make(chan struct{}, singlesAtOnce)}
+	s := &Server{cfg: cfg, mux: http.NewServeMux(), runtime: prometheus.NewRegistry(), perObjectSlots: make(chan struct{}, maxPerObjectScrapes)}
 	if err := errors.Join(s.runtime.Register(collectors.NewGoCollector()), s.runtime.Register(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))); err != nil {
 		return nil, fmt.Errorf("metrics: %w", err)
 	}
-	aggregated, perObject := s.serve(prometheus.Gatherers{gatherer(s.aggregated), s.runtime}), s.single((*scrape).perObject)
+	aggregated, perObject := s.serve(prometheus.Gatherers{gatherer(s.aggregated), s.runtime}), s.perObjectHandler((*scrape).perObject)
 	if cfg.PerObject {
 		aggregated = perObject
 	}
 	path := "GET " + cmp.Or(cfg.Path, "/metrics")
 	for below, answer := range map[string]http.Handler{
-		"": aggregated, "/per-object": perObject, "/detailed": s.single((*scrape).detailed), "/memory-breakdown": s.serve(gatherer(s.memory)),
+		"": aggregated, "/per-object": perObject, "/detailed": s.perObjectHandler((*scrape).detailed), "/memory-breakdown": s.serve(gatherer(s.memory)),
 	} {
 		if cfg.Guard != nil {
 			answer = cfg.Guard(answer)

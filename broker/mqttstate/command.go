@@ -12,7 +12,7 @@ type Batch struct {
 	Commands []Command
 }
 
-// Header is what the commands of a Batch share.
+// Header holds the fields that all commands of a Batch share.
 type Header struct {
 	Now     time.Time // stored with millisecond precision
 	Process Process
@@ -81,7 +81,7 @@ type Remove struct{ Key }
 type Retain struct {
 	VHost   string
 	Message Message
-	// Generation, unless it is 0, is that of the session of Message.ClientID. The command then fails with ErrFenced
+	// Generation, if nonzero, is the session generation of Message.ClientID. The command then fails with ErrFenced
 	// after a takeover, so a delayed message cannot replace one that the new connection has published.
 	Generation uint64
 }
@@ -157,7 +157,7 @@ type Eviction struct {
 // QueueRef names a queue.
 type QueueRef struct{ VHost, Name string }
 
-// Effects is what the caller of Apply must do.
+// Effects lists the actions that the caller of Apply must perform.
 type Effects struct {
 	Evictions []Eviction
 	Delete    []QueueRef // queues to delete in the same log entry, unless they are exclusive

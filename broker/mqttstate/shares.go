@@ -17,7 +17,7 @@ type shareKey struct{ vhost, name, filter string }
 // share is a shared subscription with at least one member.
 type share struct {
 	members  int
-	producer queue.ProducerID // of new claims
+	producer queue.ProducerID // used for new claims
 	issued   uint64           // claims since there was last none open, or since the producer changed
 	claims   []claim          // oldest first
 }

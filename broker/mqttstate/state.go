@@ -18,7 +18,7 @@ const treeDegree = 16
 // State is the state machine. Concurrent reads are safe; a change needs exclusive access.
 type State struct {
 	serial       uint64           // the last generation, will ID or claim number
-	willProducer queue.ProducerID // of the stamps of all wills
+	willProducer queue.ProducerID // used in the stamps of all wills
 	sessions     *btree.BTreeG[*Session]
 	shares       map[shareKey]*share
 	wills        *btree.BTreeG[*PendingWill]               // by ID

@@ -21,7 +21,7 @@ type machine struct {
 	*State
 	t           *testing.T
 	header      Header
-	effects     Effects // of the last command
+	effects     Effects // from the last command
 	connections int
 }
 

@@ -24,12 +24,14 @@ func (l lengths) add(more lengths) {
 	}
 }
 
-// still reports whether the group has the same engine as at the last poll.
-func (l *leadership) still(group uint64, e *leader.Engine) bool { return l.groups[group].engine == e }
+// unchanged reports whether the group has the same engine as at the last poll.
+func (l *leadership) unchanged(group uint64, e *leader.Engine) bool {
+	return l.groups[group].engine == e
+}
 
-// look records the groups that this node now leads. It returns the message counts of gained groups minus those of lost
+// update records the groups that this node now leads. It returns the message counts of gained groups minus those of lost
 // groups. A negative result wraps around as a uint64, as do the samples shifted by it.
-func (l *leadership) look(now map[uint64]led) (moved lengths) {
+func (l *leadership) update(now map[uint64]led) (moved lengths) {
 	moved = make(lengths)
 	for group, g := range l.groups {
 		if now[group].engine != g.engine { // leadership was lost, or lost and regained
@@ -39,7 +41,7 @@ func (l *leadership) look(now map[uint64]led) (moved lengths) {
 		}
 	}
 	for group, g := range now {
-		if !l.still(group, g.engine) {
+		if !l.unchanged(group, g.engine) {
 			moved.add(g.lengths)
 		}
 	}

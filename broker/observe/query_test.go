@@ -13,7 +13,7 @@ func TestRunningQueryIsAwaitedAfterCancel(t *testing.T) {
 		r := New(Config{})
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() {
-			a := <-r.asks
+			a := <-r.queries
 			cancel()
 			time.Sleep(time.Second)
 			a.f()

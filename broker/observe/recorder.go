@@ -48,8 +48,8 @@ var NodeSchema = stats.Schema{
 
 // Recorder samples one node.
 type Recorder struct {
-	cfg  Config
-	asks chan ask
+	cfg     Config
+	queries chan query
 
 	global, detailed stats.Retention // extended by Retention.WithRates
 
@@ -68,8 +68,8 @@ type record struct {
 	group         uint64 // the group in which it was last seen
 }
 
-// ask is a query for the Run goroutine, which owns the samples.
-type ask struct {
+// query is a query for the Run goroutine, which owns the samples.
+type query struct {
 	f    func()
 	done chan struct{}
 }
@@ -87,7 +87,7 @@ func New(cfg Config) *Recorder {
 	}
 	return &Recorder{
 		cfg: cfg, global: cfg.Global.WithRates(), detailed: cfg.Detailed.WithRates(),
-		asks: make(chan ask), queues: make(map[queue.ID]*record), lengths: make(lengths),
+		queries: make(chan query), queues: make(map[queue.ID]*record), lengths: make(lengths),
 		churn: new(stats.History), machine: new(stats.History),
 	}
 }
@@ -104,7 +104,7 @@ func (r *Recorder) Run(ctx context.Context) error {
 		case <-timer.C:
 			r.sample(ctx, time.Now().Unix()-1)
 			timer.Reset(untilNext(time.Now()))
-		case a := <-r.asks:
+		case a := <-r.queries:
 			a.f()
 			close(a.done)
 		}
@@ -123,9 +123,9 @@ func untilNext(now time.Time) time.Duration {
 // with runs f on the Run goroutine. It returns false if ctx ends before f starts. Once f has started, with always waits
 // for it, because f writes the caller's variables.
 func (r *Recorder) with(ctx context.Context, f func()) bool {
-	a := ask{f, make(chan struct{})}
+	a := query{f, make(chan struct{})}
 	select {
-	case r.asks <- a:
+	case r.queries <- a:
 		<-a.done
 		return true
 	case <-ctx.Done():
@@ -139,7 +139,7 @@ const machineEvery = 5
 // sample records all statistics as of the end of the given second.
 func (r *Recorder) sample(ctx context.Context, second int64) {
 	r.second = second
-	r.lookAtQueues(ctx, second)
+	r.pollQueues(ctx, second)
 	if l := r.cfg.Clients(); l != nil {
 		l.Sample(second, r.detailed)
 	}
@@ -160,8 +160,8 @@ func (r *Recorder) sample(ctx context.Context, second int64) {
 	}
 }
 
-// lookAtQueues samples the queues that have changed since the last poll.
-func (r *Recorder) lookAtQueues(ctx context.Context, second int64) {
+// pollQueues samples the queues that have changed since the last poll.
+func (r *Recorder) pollQueues(ctx context.Context, second int64) {
 	clear(r.lengths)
 	leads := make(map[uint64]led)
 	for group, e := range r.cfg.Engines() {
@@ -169,7 +169,7 @@ func (r *Recorder) lookAtQueues(ctx context.Context, second int64) {
 		if err != nil {
 			continue // leadership was lost
 		}
-		if !r.leads.still(group, e) {
+		if !r.leads.unchanged(group, e) {
 			r.forgetQueues(func(of uint64) bool { return of == group }) // another node may have led them meanwhile
 		}
 		keep := r.detailed
@@ -182,7 +182,7 @@ func (r *Recorder) lookAtQueues(ctx context.Context, second int64) {
 		r.lengths.add(vhosts)
 		leads[group] = led{e, vhosts}
 	}
-	for vhost, n := range r.leads.look(leads) {
+	for vhost, n := range r.leads.update(leads) {
 		r.watch(vhost).Shift(lengthRow(n))
 	}
 }
@@ -205,16 +205,16 @@ func (r *Recorder) note(group uint64, f *leader.Figures, second int64, keep stat
 	q := r.queues[f.Queue]
 	if q == nil {
 		q = new(record)
-		q.Add(second-1, asBefore(f), keep)
+		q.Add(second-1, baselineRow(f), keep)
 		r.queues[f.Queue] = q
 	}
 	q.group = group
 	q.Add(second, f.Row(), keep)
 }
 
-// asBefore returns a queue's baseline row from before the first change seen by this leader. It excludes all events and
+// baselineRow returns a queue's baseline row from before the first change seen by this leader. It excludes all events and
 // all messages published since then.
-func asBefore(f *leader.Figures) []uint64 {
+func baselineRow(f *leader.Figures) []uint64 {
 	e := &f.Events
 	came := f.Ready + f.Unacked + e[stats.Ack] + e[stats.DeliverNoAck] + e[stats.GetNoAck]
 	came -= min(came, f.Before.Ready+f.Before.Unacked)

@@ -110,7 +110,7 @@ func TestQueuesAreSampledEachSecond(t *testing.T) {
 			t.Errorf("ages %v, want those of the queues with messages", ages)
 		}
 		if idle, led := r.Column(ctx, observe.Column{Kind: observe.IdleSince})[1]; !led || len(idle.Values) != 0 {
-			t.Errorf("idle since %v, want none: one is busy, and of the others it is not known", idle)
+			t.Errorf("idle since %v, want none: one queue is busy and the others are unknown", idle)
 		}
 		totals := r.Totals(ctx, &stats.Ranges{})
 		if len(totals.VHosts) != 1 || totals.VHosts[0].Lengths.Now[0] != 1067 {
@@ -182,7 +182,7 @@ func TestMessagesAreCountedOnceAcrossLeaders(t *testing.T) {
 		for _, n := range nodes {
 			n.Forget(t.Context())
 		}
-		check("sampled anew", 1000, 1000, 1000, 1000, 1000, 1000, 1000, 1000)
+		check("resampled", 1000, 1000, 1000, 1000, 1000, 1000, 1000, 1000)
 	})
 }
 
@@ -224,11 +224,11 @@ func TestLeaderChangeDoesNotAffectRates(t *testing.T) {
 		leads.Store(false)
 		check("when another leads", 2)
 		r.Forget(t.Context())
-		check("sampled anew", 0)
+		check("resampled", 0)
 		leads.Store(true)
 		check("again", 0)
 		r.Forget(t.Context())
-		check("sampled anew with them", 0)
+		check("resampled with the messages", 0)
 		g.publish(1, 5)
 		check("five more", 1)
 		time.Sleep(stats.RateWindow * time.Second)
@@ -305,10 +305,10 @@ func TestDiskColumnsOmitInMemoryQueues(t *testing.T) {
 	})
 }
 
-// tardy is a log whose disk takes 10 ms to read a message.
-type tardy struct{ *transient.Log }
+// slowLog is a log whose disk takes 10 ms to read a message.
+type slowLog struct{ *transient.Log }
 
-func (l tardy) Message(ref queue.Ref) (queue.Message, bool, error) {
+func (l slowLog) Message(ref queue.Ref) (queue.Message, bool, error) {
 	time.Sleep(10 * time.Millisecond)
 	return l.Log.Message(ref)
 }
@@ -330,7 +330,7 @@ func TestHeadMessageReadsStopAfterOneSecond(t *testing.T) {
 				g.publish(id, 1)
 			}
 			synctest.Wait()
-			engines[uint64(i)] = leader.New(leader.Config{Log: tardy{g.log}})
+			engines[uint64(i)] = leader.New(leader.Config{Log: slowLog{g.log}})
 			go engines[uint64(i)].Run(ctx)
 			ids = append(ids, own...)
 		}

@@ -142,7 +142,7 @@ type Totals struct {
 func (r *Recorder) Totals(ctx context.Context, ranges *stats.Ranges) (t Totals) {
 	n := r.cfg.Stats
 	r.with(ctx, func() {
-		r.lookAtQueues(ctx, time.Now().Unix())
+		r.pollQueues(ctx, time.Now().Unix())
 		n.VHosts.All(func(name string, v *stats.VHost) {
 			t.VHosts = append(t.VHosts, VHost{
 				Name:     name,

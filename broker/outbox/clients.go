@@ -117,7 +117,7 @@ func protocolTerm(protocol string) string {
 	return protocol
 }
 
-// addressTerm formats an IP address as an Erlang tuple, which is what the consumers of RabbitMQ's events parse.
+// addressTerm formats an IP address as an Erlang tuple, as consumers of RabbitMQ's events expect.
 func addressTerm(host string) string {
 	addr, err := netip.ParseAddr(host)
 	if err != nil {

@@ -27,7 +27,7 @@ type Events struct {
 
 	state    sync.Mutex
 	enabled  bool
-	bindings int // of the event exchange
+	bindings int // number of bindings on the event exchange
 }
 
 // NewEvents returns a disabled publisher for the event exchange in a virtual host.

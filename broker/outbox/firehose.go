@@ -27,7 +27,7 @@ type Firehose struct {
 
 	state    sync.Mutex
 	traced   map[string]bool
-	bindings map[string]int // of the trace exchange, with an entry for each virtual host
+	bindings map[string]int // the trace exchange's binding count, with an entry for each virtual host
 }
 
 // NewFirehose returns a Firehose that traces nothing yet.

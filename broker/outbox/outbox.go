@@ -19,7 +19,7 @@ import (
 const (
 	// bufferBytes limits the messages that wait in one buffer. An empty buffer accepts a larger message.
 	bufferBytes = 32 << 20
-	// messageOverhead is what a message costs in a buffer besides its properties and body.
+	// messageOverhead is a buffered message's size, excluding its properties and body.
 	messageOverhead = 512
 	// batchTimeout is how long a batch may wait for congested queues. Afterward, its messages for those queues are
 	// dropped, so that they do not hold up the others.
@@ -39,7 +39,7 @@ type Target struct {
 type buffer struct {
 	wake               chan struct{}
 	published, dropped atomic.Uint64
-	bytes              atomic.Int64 // of the messages that are being built, waiting or being published
+	bytes              atomic.Int64 // size of the messages being built, queued or published
 
 	mu      sync.Mutex
 	waiting []pending

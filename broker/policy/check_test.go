@@ -22,7 +22,7 @@ func TestCheck(t *testing.T) {
 		{"nothing", Policy{}, false, "no policy provided\n"},
 		{"an unknown key", Policy{Definition: one("foo", "bar")}, false, "[{<<\"foo\">>,<<\"bar\">>}] are not recognised policy settings\n"},
 		{"two unknown keys", Policy{Definition: map[string]any{"b": int64(1), "a": true}}, false, "[{<<\"a\">>,true},{<<\"b\">>,1}] are not recognised policy settings\n"},
-		{"a dead-letter exchange is no operator's", Policy{Definition: one("dead-letter-exchange", "x")}, true, "[{<<\"dead-letter-exchange\">>,<<\"x\">>}] are not recognised policy settings\n"},
+		{"an operator policy cannot set a dead-letter exchange", Policy{Definition: one("dead-letter-exchange", "x")}, true, "[{<<\"dead-letter-exchange\">>,<<\"x\">>}] are not recognised policy settings\n"},
 		{"a negative TTL", Policy{Definition: one("message-ttl", int64(-1))}, false, "-1 is not a valid message TTL\n"},
 		{"a TTL in words", Policy{Definition: one("message-ttl", "1h")}, false, "<<\"1h\">> is not a valid message TTL\n"},
 		{"a broken number", Policy{Definition: one("max-length", 1.5)}, false, "1.5 is not a valid maximum length\n"},

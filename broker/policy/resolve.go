@@ -46,8 +46,8 @@ func higher(a, b sourced) sourced {
 	return a
 }
 
-// careful picks the stricter delivery limit. A negative limit means unlimited.
-func careful(a, b sourced) sourced {
+// stricterLimit picks the stricter delivery limit. A negative limit means unlimited.
+func stricterLimit(a, b sourced) sourced {
 	x, _ := whole(a.value)
 	y, _ := whole(b.value)
 	if x < 0 || y < 0 {
@@ -66,7 +66,7 @@ var merges = map[string]rule{
 	"max-in-memory-length": lower,
 	"max-in-memory-bytes":  lower,
 	"delayed-retry-max":    lower,
-	"delivery-limit":       careful,
+	"delivery-limit":       stricterLimit,
 	"target-group-size":    higher,
 	"delayed-retry-min":    higher,
 }

@@ -24,7 +24,7 @@ var resolves = map[string]rule{
 	"max-length":              lower,
 	"max-length-bytes":        lower,
 	"consumer-timeout":        lower,
-	"delivery-limit":          careful,
+	"delivery-limit":          stricterLimit,
 	"dead-letter-exchange":    first,
 	"dead-letter-routing-key": first,
 	"dead-letter-strategy":    first,
@@ -42,7 +42,7 @@ const TargetGroupSize = "target-group-size"
 func resolvesFor(k Kind) map[string]rule {
 	switch k {
 	case Stream:
-		return ofStreams
+		return streamResolves
 	case QuorumQueue:
 	default:
 		return resolves
@@ -52,8 +52,8 @@ func resolvesFor(k Kind) map[string]rule {
 	return quorum
 }
 
-// ofStreams replaces resolves for streams, where the policy wins, as in RabbitMQ.
-var ofStreams = map[string]rule{
+// streamResolves replaces resolves for streams, where the policy wins, as in RabbitMQ.
+var streamResolves = map[string]rule{
 	"max-length-bytes":              second,
 	"max-age":                       second,
 	"stream-max-segment-size-bytes": second,
@@ -97,10 +97,10 @@ func Settings(base queue.Settings, args map[string]any, user, operator *Policy) 
 	return s
 }
 
-// streamSettings is what is in force for a stream. It omits
-// stream-filter-size-bytes, because stream filters need no Bloom filter.
+// streamSettings returns a stream's effective settings. It omits stream-filter-size-bytes, because stream filters need
+// no Bloom filter.
 func streamSettings(s queue.Settings, o origin) queue.Settings {
-	value := func(key string) sourced { return o.value(key, "x-"+key, ofStreams[key]) }
+	value := func(key string) sourced { return o.value(key, "x-"+key, streamResolves[key]) }
 	s.Stream = true
 	s.MaxLengthBytes = limit(value("max-length-bytes"))
 	s.SegmentBytes = limit(value("stream-max-segment-size-bytes"))
@@ -134,7 +134,7 @@ func deliveryLimit(v sourced, k Kind) sourced {
 // a queue follows. It has no queue argument.
 const deliveryCountSemantics = "delivery-count-semantics"
 
-// counting also accepts the versions as numbers, which is what an unquoted 4.2 in JSON or YAML is.
+// counting also accepts the versions as numbers, because JSON and YAML parse an unquoted 4.2 as a number.
 func counting(v any) queue.Counting {
 	switch v {
 	case "4.2", 4.2:

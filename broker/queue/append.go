@@ -9,8 +9,8 @@ type moment struct {
 	at    int64  // when it was appended, Unix nanoseconds
 	apply uint64 // State.applies
 
-	level  uint64  // of the state before the entry
-	totals *Totals // of the state, without the queue that is being changed
+	level  uint64  // the state's level before the entry
+	totals *Totals // the state's totals, excluding the queue being changed
 
 	accounting *accounting // nil: nothing is counted
 
@@ -110,10 +110,10 @@ const (
 	deadLetterBytesFloor = 64 << 20
 )
 
-// beyond reduces w for a message that has been dead-lettered hops times: each hop raises the allowance for pending dead
+// allowForHops reduces w for a message that has been dead-lettered hops times: each hop raises the allowance for pending dead
 // letters by one limit. This keeps queues that dead-letter into each other from deadlocking, because the messages that
 // fill one allowance get a larger one on their next hop. It still bounds the backlog in a long chain of queues.
-func (w waiting) beyond(s *Settings, hops uint8) waiting {
+func (w waiting) allowForHops(s *Settings, hops uint8) waiting {
 	messages, _ := s.MaxLength.get()
 	bytes, _ := s.MaxLengthBytes.get()
 	w.messages -= min(w.messages, uint64(hops)*max(messages, deadLettersFloor))
@@ -159,7 +159,7 @@ func (q *Queue) fits(m moment, l *load, i uint32, taken, takenBytes uint64) bool
 	if m.refusesMoved && l.isMoved(i) {
 		return false
 	}
-	w := q.waiting(m).beyond(&q.settings, l.passed.get(i))
+	w := q.waiting(m).allowForHops(&q.settings, l.passed.get(i))
 	return m.admitted || q.fit(w, taken, takenBytes, 1, uint64(l.sizes.get(i)))
 }
 
@@ -217,7 +217,7 @@ type load struct {
 	ttls       column[uint64]
 	priorities column[uint16]
 	sizes      column[uint32]
-	dues       column[uint64] // of dueTag
+	dues       column[uint64] // dueTag values
 	passed     column[uint8]  // hop counts of messages that other queues forwarded
 	stamps     []*Stamp       // nil unless the section is stamped
 	arrivals   []arrival      // nil until readArrivals
@@ -255,7 +255,7 @@ func (l *load) read() *load {
 			continue
 		}
 		ttls[i] = uint64(m.TTL + 1) // NoTTL is 0
-		priorities[i] = m.named()
+		priorities[i] = m.encodedPriority()
 		sizes[i] = uint32(len(m.Body))
 		if l.stamps != nil {
 			l.stamps[i] = m.decodeStamp()

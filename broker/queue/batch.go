@@ -11,8 +11,8 @@ import (
 //
 //	version u8 = 1 | kind u8
 //
-// A publish batch (kind 1) keeps messages in the order of their arrival, so that
-// building it is one growing buffer, and ends with what Apply reads:
+// A publish batch (kind 1) keeps messages in arrival order, so that it can be built in one growing buffer. It ends
+// with a trailer for Apply:
 //
 //	head      version, kind, incarnation u64, epoch u64, seq u64
 //	message   flags u8 (1: ttl, 2: priority, 4: died, 8: blind, 16: moves, 32: passed, 64: hops, 128: extensions),

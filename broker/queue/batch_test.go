@@ -262,17 +262,17 @@ func TestSettingsKeepFieldsOfNewerVersions(t *testing.T) {
 		t.Fatalf("after a restart: %+v, want %+v", got, newer)
 	}
 	for field, bytes := range map[string]string{
-		"a zero flag":            "\x06\x01\x00\x00\x00\x00",
-		"a flag with bytes":      "\x01\x01\x00\x00\x00\x01",
-		"an unknown overflow":    "\x06\x01\x00\x00\x00\x03",
-		"an empty limit":         "\x02\x09\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00",
-		"a limit with more":      "\x02\x0a\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x00\x00",
-		"an empty name":          "\x08\x00\x00\x00\x00",
-		"a field twice":          "\x01\x00\x00\x00\x00\x01\x00\x00\x00\x00",
-		"fields in disorder":     "\x07\x00\x00\x00\x00\x01\x00\x00\x00\x00",
-		"a newer field before":   "\xc8\x00\x00\x00\x00\x01\x00\x00\x00\x00",
-		"a field of no tag":      "\x00\x00\x00\x00\x00",
-		"a field without length": "\x01\x00\x00",
+		"a zero flag":                 "\x06\x01\x00\x00\x00\x00",
+		"a flag with bytes":           "\x01\x01\x00\x00\x00\x01",
+		"an unknown overflow":         "\x06\x01\x00\x00\x00\x03",
+		"an empty limit":              "\x02\x09\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00",
+		"a limit with more":           "\x02\x0a\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x00\x00",
+		"an empty name":               "\x08\x00\x00\x00\x00",
+		"a field twice":               "\x01\x00\x00\x00\x00\x01\x00\x00\x00\x00",
+		"fields in disorder":          "\x07\x00\x00\x00\x00\x01\x00\x00\x00\x00",
+		"a newer field before":        "\xc8\x00\x00\x00\x00\x01\x00\x00\x00\x00",
+		"a field with an invalid tag": "\x00\x00\x00\x00\x00",
+		"a field without length":      "\x01\x00\x00",
 	} {
 		if _, err := Decode(EncodeCommands(Configure{Queue: 1, Settings: Settings{unknown: bytes}})); !errors.Is(err, ErrMalformed) {
 			t.Errorf("%s: %v", field, err)

@@ -230,7 +230,7 @@ func (b *Builder) AddEncoded(to []ID, encoded []byte) error {
 
 // asPublished returns the message with the fields that only the publish path uses.
 func (raw *rawMessage) asPublished() Message {
-	m := raw.whole()
+	m := raw.toMessage()
 	m.Moves, m.Passed = raw.flags&hasMoves != 0, raw.flags&hasPassed != 0
 	m.Stamp, m.DuplicateCheck = raw.decodeStamp(), decodeDuplicateCheck(raw.check, nil)
 	if raw.flags&hasHops != 0 && raw.Hops == 0 && raw.check == nil {
@@ -258,7 +258,7 @@ func (b *Builder) Seal(s Session, seq uint64) []byte {
 	buf = b.appendOffsets(buf)
 	buf = b.appendSections(buf)
 	buf = binary.LittleEndian.AppendUint32(buf, trailer)
-	return b.handOver(buf)
+	return b.detach(buf)
 }
 
 // writeHead overwrites the header of a publish batch.
@@ -315,9 +315,9 @@ func (b *Builder) appendSections(dst []byte) []byte {
 	return dst
 }
 
-// handOver returns the finished batch and resets the Builder. A batch that nearly fills the buffer takes ownership of
+// detach returns the finished batch and resets the Builder. A batch that nearly fills the buffer takes ownership of
 // it. A small one is copied, so that it does not keep a large buffer alive in the log's cache.
-func (b *Builder) handOver(buf []byte) []byte {
+func (b *Builder) detach(buf []byte) []byte {
 	out := buf
 	if len(buf) < cap(buf)/4*3 {
 		out = bytes.Clone(buf)

@@ -14,7 +14,7 @@ type Capture struct {
 	Mark    uint64 // messages up to this one may have been delivered
 	// The numbers of items that the methods of the same names yield.
 	QueuedCount, ScheduledCount, DeadLetterCount uint64
-	Bytes                                        uint64 // of all bodies, as exact as Queue.Bytes
+	Bytes                                        uint64 // total body size; may be an estimate, see Queue.Bytes
 
 	settings     Settings
 	restored     RestoreProgress

@@ -103,8 +103,8 @@ func TestDeadLetterReasons(t *testing.T) {
 		{"a dropped message is dead-lettered", withDead, Drop, []string{"b maxlen"}},
 		{"a rejected message is gone without an exchange", Settings{Name: "q"}, Reject, nil},
 		{"an expired message is gone without an exchange", Settings{Name: "q"}, Expire, nil},
-		{"a delayed message that is due goes on", Settings{Name: "q", Delays: "x"}, Expire, []string{"b expired"}},
-		{"a delayed message that is dropped does not", Settings{Name: "q", Delays: "x"}, Drop, nil},
+		{"a due delayed message is forwarded", Settings{Name: "q", Delays: "x"}, Expire, []string{"b expired"}},
+		{"a dropped delayed message is not forwarded", Settings{Name: "q", Delays: "x"}, Drop, nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			g := newGroup(t)
@@ -210,12 +210,12 @@ func TestFullQueueRejectsPublishes(t *testing.T) {
 		dead     []string
 	}{
 		{"by messages", Settings{Overflow: RejectPublish, MaxLength: Limit{true, 2}}, Held{}, []uint32{2, 3}, []string{"aa", "bbbb"}, nil},
-		{"to the dead letters", Settings{Overflow: RejectPublishDLX, DeadLetters: true, MaxLength: Limit{true, 2}}, Held{}, []uint32{2, 3}, []string{"aa", "bbbb"}, []string{"c maxlen", "d maxlen"}},
+		{"with dead-lettering", Settings{Overflow: RejectPublishDLX, DeadLetters: true, MaxLength: Limit{true, 2}}, Held{}, []uint32{2, 3}, []string{"aa", "bbbb"}, []string{"c maxlen", "d maxlen"}},
 		{"without an exchange for them", Settings{Overflow: RejectPublishDLX, MaxLength: Limit{true, 2}}, Held{}, []uint32{2, 3}, []string{"aa", "bbbb"}, nil},
 		{"by bytes, where a smaller one still fits", Settings{Overflow: RejectPublish, MaxLengthBytes: Limit{true, 3}}, Held{}, []uint32{1, 3}, []string{"aa", "c"}, nil},
 		{"everything when nothing may be in it", Settings{Overflow: RejectPublish, MaxLength: Limit{true, 0}}, Held{}, []uint32{0, 1, 2, 3}, nil, nil},
 		{"not when its head is dropped", Settings{MaxLength: Limit{true, 1}}, Held{}, nil, []string{"aa", "bbbb", "c", "d"}, nil},
-		{"not for what consumers hold", Settings{Overflow: RejectPublish, MaxLength: Limit{true, 2}}, Held{Messages: 1}, []uint32{3}, []string{"aa", "bbbb", "c"}, nil},
+		{"unacknowledged messages do not count", Settings{Overflow: RejectPublish, MaxLength: Limit{true, 2}}, Held{Messages: 1}, []uint32{3}, []string{"aa", "bbbb", "c"}, nil},
 		{"nor for its bytes", Settings{Overflow: RejectPublish, MaxLengthBytes: Limit{true, 3}}, Held{Bytes: 1}, []uint32{1}, []string{"aa", "c", "d"}, nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -259,11 +259,11 @@ func TestPendingDeadLettersCountTowardLimits(t *testing.T) {
 			g.do(Settle{1, Reject, []Range{{1, 2}}, 4})
 			g.now = g.now.Add(-time.Second) // still within the grace period
 			if a := g.publish(q1, "dd"); len(a.Refused) > 0 {
-				t.Errorf("a letter on its way leaves no room: %+v", a)
+				t.Errorf("a recent dead letter counts toward the limit: %+v", a)
 			}
 			g.state = restored(t, g.state)
 			if a := g.publish(q1, "ee"); !slices.Equal(a.Refused, []uint32{0}) {
-				t.Errorf("letters that wait leave room: %+v", a)
+				t.Errorf("overdue dead letters do not count toward the limit: %+v", a)
 			}
 			g.b.Add(q1, &Message{Body: []byte("ff"), TTL: NoTTL, Passed: true})
 			g.b.Add(q1, &Message{Body: []byte("gg"), TTL: NoTTL, Passed: true})
@@ -272,7 +272,7 @@ func TestPendingDeadLettersCountTowardLimits(t *testing.T) {
 			}
 			g.do(DeadLettered{1, []Range{{1, 1}}}, Settle{1, Ack, []Range{{3, 4}}, 4})
 			if a := g.publish(q1, "hh", "ii"); !slices.Equal(a.Refused, []uint32{1}) {
-				t.Errorf("with one letter and one message: %+v", a)
+				t.Errorf("with one dead letter and one message: %+v", a)
 			}
 		})
 	}
@@ -329,7 +329,7 @@ func TestDeadLetterChainsAreBounded(t *testing.T) {
 					g.do(Settle{1, Expire, []Range{{1, 1 << 30}}, 0})
 				}
 				if n, want := g.state.Queue(1).PendingDeadLetters(), deadLettersFloor*(uint64(hops)+1); n != want {
-					t.Errorf("%d letters wait of those that were passed on %d times at most, want %d", n, hops, want)
+					t.Errorf("%d pending dead letters with at most %d hops, want %d", n, hops, want)
 				}
 			}
 		})
@@ -344,7 +344,7 @@ func TestRejectPublishDLXBacklogIsBounded(t *testing.T) {
 	g.publish(q1, "a", "b")
 	g.b.Add(q1, &Message{Body: []byte("c"), TTL: NoTTL, Passed: true})
 	if a := g.seal(); len(a.Refused) > 0 {
-		t.Errorf("a dead letter that is dead-lettered comes again: %+v", a)
+		t.Errorf("a forwarded message was both dead-lettered and rejected: %+v", a)
 	}
 	if a := g.publish(q1, "d", "e"); !slices.Equal(a.Refused, []uint32{0, 1}) {
 		t.Errorf("%+v", a)
@@ -450,7 +450,7 @@ func TestDefaultMessagePriority(t *testing.T) {
 	}
 	publish(none)
 	if !q.Ranked() {
-		t.Error("not ranked where some name priority 0 and some none")
+		t.Error("not ranked with a mix of priority 0 and no priority")
 	}
 	publish(Message{Priority: 4})
 	for i, want := range []uint8{0, 0, 4, 4} {

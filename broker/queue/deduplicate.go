@@ -101,7 +101,7 @@ type arrival struct {
 	properties []byte // nil if the message is exempt from deduplication
 	extensions Extensions
 	check      *DuplicateCheck
-	header     string // that id was read with
+	header     string // the header that id came from
 	id         messageID
 	identified bool
 }

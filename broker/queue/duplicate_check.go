@@ -18,8 +18,9 @@ func (w *ExchangeWindow) appliesTo(id ID) bool {
 	return listed || w.Queues == nil
 }
 
-// DuplicateCheck is what routing tells a message's queues about deduplication. It marks the message as a first arrival,
-// even if a queue passes it on, and lists the windows of the deduplicating exchanges on its route. It is immutable.
+// DuplicateCheck carries deduplication data from routing to a message's queues. It marks the message as a first
+// arrival, even if a queue forwards it, and lists the windows of the deduplicating exchanges on its route. It is
+// immutable.
 type DuplicateCheck struct {
 	windows []ExchangeWindow
 	encoded []byte

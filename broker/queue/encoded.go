@@ -20,5 +20,5 @@ func DecodeMessage(encoded []byte) (Message, error) {
 	if !m.parse(encoded) || m.end != len(encoded) {
 		return Message{}, malformed("encoded message")
 	}
-	return m.whole(), nil
+	return m.toMessage(), nil
 }

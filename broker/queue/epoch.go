@@ -15,7 +15,7 @@ const (
 // enterEpoch moves a queue's sequence numbers into a new recovery epoch. If the queue was lost, it is re-created,
 // and its settings follow in a later command.
 func (s *State) enterEpoch(c Renew) Answer {
-	q, _ := s.made(c.Queue)
+	q, _ := s.getOrCreate(c.Queue)
 	epoch := c.Life
 	if q.RestoreProgress().Numbered { // its numbers come from another cluster, and may be in a later epoch than its group
 		epoch = max(epoch, min(q.next>>epochShift+1, maxEpoch))

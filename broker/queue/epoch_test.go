@@ -41,7 +41,7 @@ func TestRecoveryEpochDoesNotReuseSequenceNumbers(t *testing.T) {
 	}
 	again, err := RestoreState(s.AppendSnapshot(nil))
 	if err != nil || again.Hash() != s.Hash() {
-		t.Errorf("a snapshot comes back as another state: %v", err)
+		t.Errorf("the restored snapshot differs: %v", err)
 	}
 }
 

@@ -18,7 +18,7 @@ type extra struct {
 type details struct {
 	failed     column[uint32] // failed or interrupted deliveries; see Queue.failures
 	ttls       column[uint64] // nanoseconds + 1; 0: none
-	priorities column[uint16] // encoded by Message.named
+	priorities column[uint16] // encoded by Message.encodedPriority
 	sizes      column[uint32] // body sizes, kept when the run's total is not precise enough
 	owner      uint64         // an Owner, of all messages of the run
 }
@@ -43,13 +43,13 @@ func (x *extra) detail() *details {
 	return x.details
 }
 
-// lowest encodes an explicit priority 0 in a column, because 0 means no priority.
-const lowest = 256
+// explicitZeroPriority encodes an explicit priority 0 in a column, because 0 means no priority.
+const explicitZeroPriority = 256
 
-// named returns the message's priority, encoded for details.priorities.
-func (m *Message) named() uint16 {
+// encodedPriority returns the message's priority, encoded for details.priorities.
+func (m *Message) encodedPriority() uint16 {
 	if m.Priority == 0 && m.HasPriority {
-		return lowest
+		return explicitZeroPriority
 	}
 	return uint16(m.Priority)
 }
@@ -70,7 +70,7 @@ func (k *kinds) count(x *extra, n int) {
 	switch p := d.priorities; {
 	case p == nil:
 		k.plain += n
-	case len(p) == 1 && p[0] == lowest:
+	case len(p) == 1 && p[0] == explicitZeroPriority:
 		k.zero += n
 	default:
 		k.ranked += n

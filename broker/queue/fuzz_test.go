@@ -105,7 +105,7 @@ func FuzzDecode(f *testing.F) {
 		cs, err := Decode(in)
 		if err != nil {
 			if !errors.Is(err, ErrMalformed) && !errors.Is(err, ErrVersion) && !errors.Is(err, level.ErrUnknown) {
-				t.Fatalf("an error of another kind: %v", err)
+				t.Fatalf("unexpected error: %v", err)
 			}
 			return
 		}
@@ -194,7 +194,7 @@ func FuzzRestore(f *testing.F) {
 		s, err := RestoreState(in)
 		if err != nil {
 			if !errors.Is(err, ErrMalformed) && !errors.Is(err, ErrVersion) && !errors.Is(err, level.ErrUnknown) {
-				t.Fatalf("an error of another kind: %v", err)
+				t.Fatalf("unexpected error: %v", err)
 			}
 			return
 		}

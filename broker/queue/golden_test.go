@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write testdata anew")
+var update = flag.Bool("update", false, "rewrite the files in testdata")
 
 // Logs and snapshots on disk must stay readable. If this test fails, add a new version instead of running -update.
 func TestEncodingsOfVersion1DoNotChange(t *testing.T) {

@@ -10,7 +10,7 @@ type GroupKey string
 const (
 	GroupByRoutingKey    GroupKey = "routing-key"
 	GroupByCorrelationID GroupKey = "correlation-id"
-	GroupByGroupID       GroupKey = "group-id" // of AMQP 1.0, which is app-id in 0-9-1
+	GroupByGroupID       GroupKey = "group-id" // the AMQP 1.0 property, which maps to app-id in 0-9-1
 
 	groupByHeader = "header:"
 	maxHeaderName = 255

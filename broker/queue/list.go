@@ -31,7 +31,7 @@ func (l *list) seek(seq uint64, p *position) bool {
 	if l.isAt(*p, seq) {
 		return true
 	}
-	if next := l.behind(*p); l.isAt(next, seq) {
+	if next := l.nextPosition(*p); l.isAt(next, seq) {
 		*p = next
 		return true
 	}
@@ -45,7 +45,7 @@ func (l *list) seek(seq uint64, p *position) bool {
 	return true
 }
 
-func (l *list) behind(p position) position {
+func (l *list) nextPosition(p position) position {
 	if p.chunk < len(l.chunks) && p.run+1 < l.chunks[p.chunk].size() {
 		return position{p.chunk, p.run + 1}
 	}
@@ -163,7 +163,7 @@ func (l *list) runsIn(r Range, visit func(c *chunk, i int, first, last uint64)) 
 	if r.First > r.Last || !l.seek(r.First, &l.write) {
 		return
 	}
-	for p := l.write; p.chunk < len(l.chunks); p = l.behind(p) {
+	for p := l.write; p.chunk < len(l.chunks); p = l.nextPosition(p) {
 		if k := l.chunks[p.chunk].packed; k != nil && k.first > r.Last {
 			break
 		}

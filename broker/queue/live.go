@@ -28,7 +28,7 @@ func (s *State) LiveEntries(first, last uint64, yield func(index uint64, ordinal
 				byIndex.Pop(&found)
 			}
 		}
-		if !slices.IsSortedFunc(ordinals, ascend) { // queues that share an entry
+		if !slices.IsSortedFunc(ordinals, compareStrictly) { // queues that share an entry
 			slices.Sort(ordinals)
 			ordinals = slices.Compact(ordinals)
 		}
@@ -38,8 +38,8 @@ func (s *State) LiveEntries(first, last uint64, yield func(index uint64, ordinal
 	}
 }
 
-// ascend is a comparison under which only strictly increasing numbers count as sorted.
-func ascend(a, b uint32) int {
+// compareStrictly is a comparison under which only strictly increasing numbers count as sorted.
+func compareStrictly(a, b uint32) int {
 	if a == b {
 		return -1
 	}
@@ -97,7 +97,7 @@ func (s *stretch) next(last uint64) bool {
 	if s.list == nil {
 		return false
 	}
-	s.at = s.list.behind(s.at)
+	s.at = s.list.nextPosition(s.at)
 	if s.at.chunk >= len(s.list.chunks) {
 		return false
 	}

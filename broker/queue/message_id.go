@@ -19,7 +19,7 @@ const (
 // digest is the first half of the SHA-256 hash of a deduplication ID.
 type digest [16]byte
 
-// messageID is what deduplication needs to know about a message.
+// messageID holds the parts of a message that deduplication uses.
 type messageID struct {
 	digest digest
 	ttl    uint32 // milliseconds; 0: the window's

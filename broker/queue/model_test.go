@@ -24,19 +24,19 @@ type model struct {
 }
 
 type modelQueue struct {
-	settings    Settings
-	live        map[uint64]modelMessage
-	lives       []modelLife // the recovery epochs in which the queue existed
-	mark        uint64
-	sealed      bool
-	held        Held
-	dead        map[uint64]DeadLetter
-	corpses     map[uint64]modelMessage // the original messages, by dead letter number
-	died        uint64                  // dead letters so far
-	unaccounted bool                    // Bytes is not exact until the queue is empty
-	producers   map[ProducerID]*modelProducer
-	scheduled   modelSchedule
-	windows     modelWindows
+	settings     Settings
+	live         map[uint64]modelMessage
+	lives        []modelEpoch // the recovery epochs in which the queue existed
+	mark         uint64
+	sealed       bool
+	held         Held
+	dead         map[uint64]DeadLetter
+	deadMessages map[uint64]modelMessage // the original messages, by dead letter number
+	died         uint64                  // dead letters so far
+	unaccounted  bool                    // Bytes is not exact until the queue is empty
+	producers    map[ProducerID]*modelProducer
+	scheduled    modelSchedule
+	windows      modelWindows
 }
 
 // modelProducer remembers every number that was stored.
@@ -65,8 +65,8 @@ func (q *modelQueue) duplicate(s *Stamp, at time.Time) bool {
 	return s.Number < p.floor || p.stored[s.Number]
 }
 
-// modelLife is the range of sequence numbers assigned in one recovery epoch.
-type modelLife struct{ first, next uint64 }
+// modelEpoch is the range of sequence numbers assigned in one recovery epoch.
+type modelEpoch struct{ first, next uint64 }
 
 type modelMessage struct {
 	ref      Ref
@@ -89,7 +89,7 @@ func newModel() *model {
 func (m *model) queue(id ID) *modelQueue {
 	q := m.queues[id]
 	if q == nil {
-		q = &modelQueue{live: map[uint64]modelMessage{}, lives: []modelLife{{1, 1}}, dead: map[uint64]DeadLetter{}, corpses: map[uint64]modelMessage{}}
+		q = &modelQueue{live: map[uint64]modelMessage{}, lives: []modelEpoch{{1, 1}}, dead: map[uint64]DeadLetter{}, deadMessages: map[uint64]modelMessage{}}
 		q.producers = map[ProducerID]*modelProducer{}
 		m.queues[id] = q
 	}
@@ -166,7 +166,7 @@ func (q *modelQueue) waiting(at time.Time) (n, bytes int64) {
 		return 0, 0
 	}
 	for number := range q.dead {
-		bytes += int64(q.corpses[number].body)
+		bytes += int64(q.deadMessages[number].body)
 	}
 	return int64(len(q.dead)), bytes
 }
@@ -226,7 +226,7 @@ func (q *modelQueue) came() (n uint64) {
 func (q *modelQueue) renew(life uint64) {
 	if life > q.next()>>epochShift {
 		next := life<<epochShift + q.came() + 1
-		q.lives = append(q.lives, modelLife{next, next})
+		q.lives = append(q.lives, modelEpoch{next, next})
 	}
 }
 
@@ -270,7 +270,7 @@ func (q *modelQueue) bury(seq uint64, msg modelMessage, why Reason, at time.Time
 	q.died++
 	msg.modified.dead = msg.modification() != nil
 	q.dead[q.died] = DeadLetter{Number: q.died, Item: q.item(seq, msg), Reason: why, Died: at}
-	q.corpses[q.died] = msg
+	q.deadMessages[q.died] = msg
 }
 
 func (q *modelQueue) kill(seqs []uint64, why Reason, at time.Time) uint64 {
@@ -522,7 +522,7 @@ func (want *modelQueue) checkDead(t rapid.TB, q *Queue) {
 		}
 		for _, got := range page {
 			w := want.dead[numbers[0]]
-			w.Failed = want.item(0, want.corpses[numbers[0]]).Failed // depends on the current settings
+			w.Failed = want.item(0, want.deadMessages[numbers[0]]).Failed // depends on the current settings
 			if !got.At.Equal(w.At) || !got.Died.Equal(w.Died) {
 				t.Fatalf("queue %d: dead letter %+v, want %+v", q.ID(), got, w)
 			}

@@ -59,10 +59,10 @@ func (d *Modification) failures(counted uint32) uint32 {
 	return counted - min(counted, d.Uncounted)
 }
 
-// modifications are those of one queue's unsettled messages and pending dead letters.
+// modifications holds the changes made to one queue's unsettled messages and pending dead letters.
 type modifications struct {
 	bySeq map[uint64]*Modification // nil if there are none
-	bytes int                      // of their annotations
+	bytes int                      // total annotation size
 }
 
 func (ms *modifications) set(seq uint64, d *Modification) {

@@ -42,7 +42,7 @@ func (q *modelQueue) modify(c Modify) uint64 {
 	return 1
 }
 
-// modification is what the message's Item must have.
+// modification returns the value expected in the message's Item.
 func (msg modelMessage) modification() *Modification {
 	if reflect.ValueOf(msg.modified).IsZero() {
 		return nil

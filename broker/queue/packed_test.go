@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// smaller shrinks chunks for the duration of the test, so that short queues are packed too.
-func smaller(t testing.TB, runs, unpacked int) {
+// useSmallChunks shrinks chunks for the duration of the test, so that short queues are packed too.
+func useSmallChunks(t testing.TB, runs, unpacked int) {
 	before := [2]int{chunkRuns, newChunks}
 	t.Cleanup(func() { chunkRuns, newChunks = before[0], before[1] })
 	chunkRuns, newChunks = runs, unpacked
@@ -47,7 +47,7 @@ func TestUnbatchedMessagesUseLittleMemory(t *testing.T) {
 
 // Range queries return the same results whichever chunks are packed.
 func TestCountsOfPackedChunks(t *testing.T) {
-	smaller(t, 4, 1)
+	useSmallChunks(t, 4, 1)
 	q := backlog(t, 100, 1).Queue(1)
 	for first := uint64(0); first < 103; first += 3 {
 		for last := first; last < 110; last += 5 {

@@ -23,8 +23,8 @@ const (
 // producers is a queue's deduplication table for stamped messages.
 type producers struct {
 	byID    map[ProducerID]*lru.Element
-	order   lru.List // of *producer, least recently used first
-	numbers int      // of all producers
+	order   lru.List // *producer elements, least recently used first
+	numbers int      // total across all producers
 }
 
 // producer records which messages of one producer a queue has stored.

@@ -175,8 +175,8 @@ type rawMessage struct {
 	end           int // offset of the next message in the batch
 }
 
-// whole returns the Message, with its strings copied out of the batch.
-func (m *rawMessage) whole() Message {
+// toMessage returns the Message, with its strings copied out of the batch.
+func (m *rawMessage) toMessage() Message {
 	m.Exchange, m.RoutingKey = string(m.exchange), string(m.key)
 	return m.Message
 }

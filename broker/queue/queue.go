@@ -10,7 +10,7 @@ import (
 type Queue struct {
 	id       ID
 	settings Settings
-	revision uint64 // of the settings: see Revise
+	revision uint64 // settings revision; see Revise
 	sealed   bool
 	next     uint64 // the next message's sequence number, from 1
 	mark     uint64
@@ -31,7 +31,7 @@ type Queue struct {
 	restored *RestoreProgress // nil if it was never restored from a backup
 
 	modified modifications
-	counts   *counts // of its ledger; nil while all are zero
+	counts   *counts // ledger counters; nil while all are zero
 
 	place           int    // 1-based index in State.holding, or 0 if absent
 	touched         uint64 // State.applies when the queue was last touched
@@ -185,8 +185,8 @@ func (q *Queue) requeue(r Range, failed bool) (n uint64) {
 	return n
 }
 
-// spend subtracts the size of settled messages from the queue's byte count.
-func (q *Queue) spend(bytes uint64) {
+// subtractBytes subtracts the size of settled messages from the queue's byte count.
+func (q *Queue) subtractBytes(bytes uint64) {
 	q.bytes -= min(bytes, q.bytes)
 	if q.messages == 0 {
 		q.bytes = 0

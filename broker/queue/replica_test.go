@@ -26,7 +26,7 @@ func (s *script) queue() ID { return ID(rapid.IntRange(1, 4).Draw(s.t, "queue"))
 
 // number draws a sequence number in or near the queue's range.
 func (s *script) number(id ID, label string) uint64 {
-	life := modelLife{1, 1}
+	life := modelEpoch{1, 1}
 	if q := s.model.queues[id]; q != nil {
 		life = rapid.SampledFrom(q.lives).Draw(s.t, "life")
 	}
@@ -196,7 +196,7 @@ func (s *script) publish() (batch []byte, session Session, seq uint64, sent []se
 // TestReplicasAgree feeds two replicas and the model the same commands, restarting one
 // replica from snapshots now and then.
 func TestReplicasAgree(t *testing.T) {
-	smaller(t, chunkRuns, newChunks)
+	useSmallChunks(t, chunkRuns, newChunks)
 	defer func(n int) { schedulePageRecords = n }(schedulePageRecords)
 	schedulePageRecords = 4
 	rapid.Check(t, func(rt *rapid.T) {
@@ -266,7 +266,7 @@ func TestReplicasAgree(t *testing.T) {
 		}
 		s.model.check(rt, a)
 		s.model.check(rt, b)
-		if sum := addedUp(a); a.Totals() != sum || b.Totals() != sum {
+		if sum := expectedTotals(a); a.Totals() != sum || b.Totals() != sum {
 			rt.Fatalf("totals are %+v and %+v, want %+v", a.Totals(), b.Totals(), sum)
 		}
 		if a.Hash() != b.Hash() || !bytes.Equal(a.AppendSnapshot(nil), b.AppendSnapshot(nil)) {
@@ -275,8 +275,8 @@ func TestReplicasAgree(t *testing.T) {
 	})
 }
 
-// addedUp computes the expected Totals.
-func addedUp(s *State) (t Totals) {
+// expectedTotals computes the expected Totals.
+func expectedTotals(s *State) (t Totals) {
 	for id := range s.Queues() {
 		q := s.Queue(id)
 		t.Messages += q.Messages()
@@ -313,7 +313,7 @@ func restored(t rapid.TB, s *State) *State {
 		t.Fatalf("RestoreState(% x): %v", snapshot, err)
 	}
 	if again := r.AppendSnapshot(nil); !bytes.Equal(again, snapshot) {
-		t.Fatalf("a snapshot came back as another:\n% x\n% x", snapshot, again)
+		t.Fatalf("the restored snapshot differs:\n% x\n% x", snapshot, again)
 	}
 	return r
 }

@@ -34,9 +34,9 @@ type RestoreSpan struct {
 	// Delivered says that they may have been delivered although they were never requeued. Such messages are at the
 	// head of their queue.
 	Delivered bool
-	Seq       uint64 // of the first message, if Restore.Next is set and they are neither scheduled nor dead
+	Seq       uint64 // the first message's number, if Restore.Next is set and they are neither scheduled nor dead
 	At        int64  // when they were enqueued, in Unix nanoseconds
-	Died      int64  // of dead letters, in Unix nanoseconds
+	Died      int64  // dead-lettering time, in Unix nanoseconds
 	Due       int64  // not 0: they are scheduled for this time, in Unix milliseconds
 }
 

@@ -84,7 +84,7 @@ func TestRestoreLoadsDeduplicationStateOnceAndKeepsTheNewestIDs(t *testing.T) {
 	g.restore(Applied, Restore{Queue: 1, Backup: 7, From: 3, Last: true})
 	load(Gap, 3, 9)
 	c := restored(t, g.state).Queue(1).Capture(nil)
-	if !bytes.Equal(c.Windows()[0].Entries, want.Window.Entries) || !slices.Equal(c.Stamps(), want.Stamps) || g.state.Totals() != addedUp(g.state) {
+	if !bytes.Equal(c.Windows()[0].Entries, want.Window.Entries) || !slices.Equal(c.Stamps(), want.Stamps) || g.state.Totals() != expectedTotals(g.state) {
 		t.Errorf("after a restart: %+v", c.deduplication)
 	}
 }

@@ -121,7 +121,7 @@ func drawHistory(t *rapid.T, delivered bool) (h RestoreSpan) {
 
 // The batches are cut at random and repeated, and one replica restarts from snapshots.
 func TestRestoreKeepsTheHistoryOfEveryMessageOnAllReplicas(t *testing.T) {
-	smaller(t, 3, 1)
+	useSmallChunks(t, 3, 1)
 	rapid.Check(t, func(rt *rapid.T) {
 		a, b := newGroup(t), newGroup(t)
 		settings := Settings{Name: "q", Quorum: true, DeadLetters: true, MaxLengthBytes: Limit{Set: rapid.Bool().Draw(rt, "sized")}}
@@ -173,7 +173,7 @@ func TestRestoreKeepsTheHistoryOfEveryMessageOnAllReplicas(t *testing.T) {
 				r := q.schedule.find(n + 1)
 				got[g.body(Ref{r.index, r.ordinal})] = RestoreSpan{Due: r.tag.due()}
 			}
-			if fmt.Sprint(got) != fmt.Sprint(want) || g.state.Totals() != addedUp(g.state) || !q.RestoreProgress().Complete {
+			if fmt.Sprint(got) != fmt.Sprint(want) || g.state.Totals() != expectedTotals(g.state) || !q.RestoreProgress().Complete {
 				rt.Fatalf("restored %v\nwant %v\ntotals %+v", got, want, g.state.Totals())
 			}
 		}

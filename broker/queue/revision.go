@@ -31,7 +31,7 @@ func (s *State) configure(c Revise) Answer {
 		return Answer{Status: NoQueue}
 	}
 	s.level = max(s.level, c.Settings.level())
-	q, isNew := s.made(c.Queue)
+	q, isNew := s.getOrCreate(c.Queue)
 	if c.Revision < q.revision {
 		return Answer{Status: Stale}
 	}

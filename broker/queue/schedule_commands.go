@@ -19,7 +19,7 @@ type Redelay struct{ Copies }
 type Copies struct {
 	Queue   ID
 	Section uint32   // the section with the copies, which must be for Queue alone
-	Numbers []uint64 // of the originals, in the order of the section
+	Numbers []uint64 // numbers of the original messages, in section order
 
 	messages Carried
 }
@@ -59,7 +59,7 @@ func (c Copies) carried() Carried         { return c.messages }
 // in a control batch. The queue is followed by a kind u8 and by:
 //
 //	release    1, section u32, count u32, numbers u64
-//	redelay    2, likewise
+//	redelay    2, same fields as release
 //	reschedule 3, due u64, ranges
 //	cancel     4, ranges
 //	drop       5, counter u8, ranges
@@ -163,7 +163,7 @@ func (c Redelay) applyTo(q *Queue, m moment, l *load) uint64 {
 		if total.messages == 0 {
 			return false
 		}
-		q.spend(uint64(size))
+		q.subtractBytes(uint64(size))
 		return true
 	})
 }

@@ -64,7 +64,7 @@ type Settings struct {
 	Paused bool
 
 	GroupKey      GroupKey      // from level 3
-	Deduplication Deduplication // of the queue's own window, from level 3
+	Deduplication Deduplication // configures the queue's own window, from level 3
 
 	unknown string // fields of newer versions, well formed
 }
@@ -140,7 +140,7 @@ func (s *Settings) priority(named uint16) uint8 {
 	switch named {
 	case 0:
 		return min(s.DefaultPriority, s.MaxPriority)
-	case lowest:
+	case explicitZeroPriority:
 		return 0
 	default:
 		return min(uint8(named), s.MaxPriority)

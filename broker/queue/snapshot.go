@@ -14,23 +14,24 @@ import (
 // A snapshot holds the whole state except message bodies. Equal states have equal snapshots. uv is a minimal unsigned
 // varint, and fixed-width numbers are little-endian:
 //
-//	version u8 = 1, level uv, then what levels add to the state (tx_encoding.go, trial_nextlevel.go)
+//	version u8 = 1, level uv, then the state added by later levels (tx_encoding.go, trial_nextlevel.go)
 //	sessions uv, by incarnation: incarnation u64, epoch uv, seq uv, batches with refusals uv
 //	batch with refusals: seq uv, ordinals uv, each uv, sealed queues uv, each uv
-//	queues uv, by id: id uv as the step from the one before, settings, flags u8 (1: sealed, 2: producers, 4: windows, 8: schedule, 16: restore, 64: modifications, 128: ledger),
+//	queues uv, by id: id uv as a delta, settings,
+//	    flags u8 (1: sealed, 2: producers, 4: windows, 8: schedule, 16: restore, 64: modifications, 128: ledger),
 //	    [producers, from level 2: see producers.append], [restore, from level 3: see restore_encoding.go],
 //	    [ledger, from level 4: see ledger_encoding.go],
 //	    next uv, mark uv, bytes uv, held messages uv, held bytes uv, runs uv, last dead letter uv,
 //	    bytes of dead letters uv, runs of dead letters uv, [modifications, from level 3: see modify.go],
 //	    [flag 32: runs of schedule.owners uv], [schedule, from level 3: see schedule_snapshot.go],
 //	    [deduplication windows, from level 3: see windows.parts]
-//	run: flags u8, index as a step, zigzag uv, appended-at as a step, zigzag uv,
-//	    first uv as the gap behind the run before, ordinal uv, count uv, bytes uv,
-//	    of a dead letter: reason u8, died zigzag uv as the step from appended-at, sequence number uv (0: it had none),
-//	    by flags 1: bitmap of count bits of the settled ones, u64 each 64,
+//	run: flags u8, index as a delta, zigzag uv, appended-at as a delta, zigzag uv,
+//	    first uv as the gap after the previous run, ordinal uv, count uv, bytes uv,
+//	    for dead letters: reason u8, died zigzag uv as a delta from appended-at, sequence number uv (0: it had none),
+//	    by flags 1: settled bitmap of count bits, in u64 words,
 //	    2: returned, 4: failed, 8: ttls, 16: priorities, 32: sizes, and from level 3, 64: owner u64
 //	each of 2 to 32 is a column, which is left out when all are 0: 0 u8 and count times uv, 0 for a
-//	settled message; or 1 u8 and uv, when all unsettled ones have the same
+//	settled message; or 1 u8 and uv, when all unsettled messages have the same value
 const (
 	snapshotVersion = 1
 

@@ -195,7 +195,7 @@ func TestLongHistoryMatchesTheModel(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { longHistory(t, settings) })
 		t.Run(name+", in small chunks", func(t *testing.T) {
-			smaller(t, 5, 2)
+			useSmallChunks(t, 5, 2)
 			longHistory(t, settings)
 		})
 	}

@@ -205,7 +205,7 @@ func (s *State) publish(m moment, c Publish) Answer {
 		s.load.open(c.batch, &c.Sections[i])
 		before := len(out.refused)
 		for _, id := range c.Sections[i].Queues {
-			q, _ := s.made(id)
+			q, _ := s.getOrCreate(id)
 			if q.sealed {
 				sealed = append(sealed, id)
 				continue
@@ -238,8 +238,8 @@ func (s *State) publish(m moment, c Publish) Answer {
 	return Answer{Status: Applied, Seq: p.seq, Refused: slices.Clone(out.refused), Sealed: slices.Clone(sealed), Count: out.duplicates}
 }
 
-// made returns a queue for modification, creating it if necessary.
-func (s *State) made(id ID) (q *Queue, isNew bool) {
+// getOrCreate returns a queue for modification, creating it if necessary.
+func (s *State) getOrCreate(id ID) (q *Queue, isNew bool) {
 	if q = s.queues[id]; q != nil {
 		s.snapshot.keep(q)
 		return q, false
@@ -251,7 +251,7 @@ func (s *State) made(id ID) (q *Queue, isNew bool) {
 	return q, true
 }
 
-// reason is what a message dies of that is settled like this; 0 for a kind that never dead-letters.
+// reason returns the dead-lettering reason for this kind of settlement, or 0 if it never dead-letters.
 func (k SettleKind) reason() Reason {
 	switch k {
 	case Reject:
@@ -281,9 +281,9 @@ func (s *State) settle(m moment, q *Queue, c Settle) uint64 {
 	}
 	if total.messages > 0 {
 		if c.Bytes == UnknownBytes {
-			q.spend(total.bytes)
+			q.subtractBytes(total.bytes)
 		} else {
-			q.spend(c.Bytes)
+			q.subtractBytes(c.Bytes)
 		}
 	}
 	if q.died > died {
@@ -304,7 +304,7 @@ func (s *State) requeue(m moment, q *Queue, c Requeue) (n uint64) {
 		s.touch(q)
 	}
 	if total.messages > 0 {
-		q.spend(total.bytes)
+		q.subtractBytes(total.bytes)
 	}
 	return n - total.messages
 }
@@ -346,7 +346,7 @@ func (s *State) purge(m moment, q *Queue, c Purge) uint64 {
 		q.remove(m, r, as, &total)
 	}
 	if total.messages > 0 {
-		q.spend(total.bytes)
+		q.subtractBytes(total.bytes)
 		s.touch(q)
 	}
 	return total.messages

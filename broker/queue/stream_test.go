@@ -26,12 +26,12 @@ func TestStreamIgnoresTTLAndPriority(t *testing.T) {
 	add("and since")
 	q := g.state.Queue(1)
 	if runs := q.chunks[0]; runs.extra(0) == nil || runs.extra(1) != nil {
-		t.Error("what means nothing is kept")
+		t.Error("unused message attributes were stored")
 	}
 	g.expect("all are there", g.live(1), "before it is configured", "and since")
 	for it, ok := q.After(0); ok; it, ok = q.After(it.Seq) {
 		if it.Priority != 0 || !it.Deadline.IsZero() {
-			t.Errorf("%+v has a priority or an end", it)
+			t.Errorf("%+v has a priority or a deadline", it)
 		}
 	}
 	if q.Timed() {
@@ -39,7 +39,7 @@ func TestStreamIgnoresTTLAndPriority(t *testing.T) {
 	}
 	again, err := RestoreState(g.state.AppendSnapshot(nil))
 	if err != nil || again.Hash() != g.state.Hash() || !bytes.Equal(again.AppendSnapshot(nil), g.state.AppendSnapshot(nil)) {
-		t.Errorf("it comes back as another: %v", err)
+		t.Errorf("the restored state differs: %v", err)
 	}
 }
 
@@ -71,7 +71,7 @@ func TestTheHeadOfAStream(t *testing.T) {
 	}
 	g.do(Purge{1, 3, nil})
 	if q.First() != 4 || q.NextSeq() != 5 || q.Bytes() != 4 {
-		t.Errorf("after its head went it begins with %d, goes on with %d and has %d bytes", q.First(), q.NextSeq(), q.Bytes())
+		t.Errorf("after removing the head: first %d, next %d, %d bytes", q.First(), q.NextSeq(), q.Bytes())
 	}
 	g.do(Purge{1, 4, nil})
 	if q.First() != 5 || len(q.List(nil, 0, 9)) != 0 {

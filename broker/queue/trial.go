@@ -11,5 +11,5 @@ func (trial) append(dst []byte) []byte { return dst }
 
 func (trial) restore(*reader) {}
 
-// Batches is what the trial level, which this build does not know, adds to the state.
+// Batches returns the trial level's batch count. This build does not support that level.
 func (s *State) Batches() uint64 { return 0 }

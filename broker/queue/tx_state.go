@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// transactions is what a State knows about transactions. Its zero value is empty.
+// transactions holds a State's transaction records. Its zero value is empty.
 type transactions struct {
 	// coordinators has one entry for each node incarnation that ever sent a transaction, like State.sessions.
 	coordinators map[uint64]*coordinator
@@ -233,7 +233,7 @@ func (s *State) checkRoom(m moment, sections []Section) TxRefusal {
 			if q := s.queues[id]; m.level >= level.Fourth && (q == nil || q.unconfigured()) {
 				return TxRefusal{TxQueueDeleting, id}
 			}
-			switch q, _ := s.made(id); {
+			switch q, _ := s.getOrCreate(id); {
 			case q.sealed:
 				return TxRefusal{TxQueueDeleting, id}
 			case !q.fit(q.waiting(m), 0, 0, sum.messages, sum.bytes):
@@ -248,9 +248,9 @@ func (s *State) checkRoom(m moment, sections []Section) TxRefusal {
 type PreparedPart struct {
 	ID          TxID
 	Primary     TxTarget
-	Index       uint64    // of the entry that holds its messages
-	Sections    []Section // of that entry, without their flags
-	Owner       Owner     // of its messages, which all come from one user
+	Index       uint64    // the log entry that holds its messages
+	Sections    []Section // that entry's sections, without their flags
+	Owner       Owner     // the user who published all of its messages
 	Settlements []TxSettlement
 }
 
@@ -267,7 +267,7 @@ func (s *State) newPreparedPart(index uint64, c Tx) *PreparedPart {
 	return p
 }
 
-// txHold is what prepared parts hold in one queue. Its methods accept a nil receiver.
+// txHold tracks the reservations of prepared parts in one queue. Its methods accept a nil receiver.
 type txHold struct {
 	messages, bytes uint64   // reserved
 	locks           []txLock // ascending and disjoint

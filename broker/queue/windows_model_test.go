@@ -14,13 +14,13 @@ import (
 
 var modelWindow = Deduplication{TTL: DefaultDeduplicationTTL, Size: 8}
 
-// sentID is what a message says about deduplication.
+// sentID holds a message's deduplication attributes.
 type sentID struct {
 	id       string // "": none
 	longer   bool   // it has a TTL of its own
 	exchange uint64 // whose window applies to queues 1 and 3; 0: none
 
-	windows []uint64 // that apply in the queue that the model is at
+	windows []uint64 // the windows that apply in the current queue
 }
 
 type modelID struct {

@@ -95,7 +95,7 @@ func newCause(t Tenant, k kind, limit int64, full bool) *Cause {
 	return &Cause{Reason: reason, Storage: k == storedBytes, Full: full}
 }
 
-// Report is what a node has measured in one Interval. It is immutable.
+// Report holds a node's measurements for one Interval. It is immutable.
 type Report struct {
 	// Demand has the tenants with recent publishes under a rate quota.
 	Demand map[Tenant]Demand

@@ -22,7 +22,7 @@ type testCluster struct {
 	running sync.WaitGroup
 	nodes   [3]*Limiter
 	cut     [3]atomic.Bool
-	leader  atomic.Int32 // of the group; -1: none
+	leader  atomic.Int32 // the group's leader; -1: none
 	stored  atomic.Uint64
 }
 
@@ -66,7 +66,7 @@ func (c *testCluster) set(t Tenant, name string, limit int64) {
 // client is a connection of the virtual host shop that publishes until it is stopped.
 type client struct {
 	sent  atomic.Int64
-	cause atomic.Pointer[Cause] // of its last wait
+	cause atomic.Pointer[Cause] // cause of its last wait
 	stop  context.CancelFunc
 }
 

@@ -11,7 +11,7 @@ const (
 // storage is a node's view of a tenant's stored bytes.
 type storage struct {
 	reported uint64 // by all leaders
-	nodes    uint64 // that may be admitting messages
+	nodes    uint64 // number of nodes that may be admitting messages
 	recent   [recentIntervals]uint64
 	ticks    int // since the quota was set, up to warmupTicks
 }

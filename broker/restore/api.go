@@ -65,7 +65,7 @@ const MaxQueues = 500
 // Request is the argument of Check, Delete and Begin.
 type Request struct {
 	Backup uint64  `json:"backup,string"` // see IDOf
-	Level  uint64  `json:"level"`         // of the backup's cluster
+	Level  uint64  `json:"level"`         // the source cluster's level
 	Queues []Queue `json:"queues"`
 }
 
@@ -123,7 +123,7 @@ type Counts struct {
 	Restored uint64 `json:"restored"`
 	Kept     uint64 `json:"kept"` // the cluster has a different one, which was not overwritten
 	Failed   uint64 `json:"failed"`
-	Reason   string `json:"reason,omitempty"` // of the first failure
+	Reason   string `json:"reason,omitempty"` // describes the first failure
 }
 
 func (c *Counts) fail(err error) {

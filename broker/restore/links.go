@@ -97,7 +97,7 @@ type checkpointLoader struct {
 	overwrite bool
 
 	shovels   map[workerstate.Key]topology.Parameter // nil until the first checkpoint
-	revisions map[workerstate.Key]uint64             // of all defined links
+	revisions map[workerstate.Key]uint64             // covers all defined links
 	pending   []*backup.Checkpoint
 	counts    Counts
 }

@@ -168,7 +168,7 @@ type batcher struct {
 	session   queue.ID  // the queue, if it belongs to an MQTT session
 	converter Converter // set with session
 
-	queuedBytes uint64 // of the bodies that were read in the state Queued
+	queuedBytes uint64 // size of the bodies read in the state Queued
 }
 
 func (b *batcher) next() ([]byte, error) {

@@ -14,7 +14,7 @@ const (
 	mqttRecords = 1024
 	mqttBytes   = 4 << 20
 
-	exchangeBytes = 24 // of one unfinished exchange
+	exchangeBytes = 24 // per unfinished exchange
 )
 
 // mqttLoader submits MQTT records in groups, so that they share commits.

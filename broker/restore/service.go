@@ -48,7 +48,7 @@ type Service struct {
 	Converter   Converter
 
 	DefaultUser, DefaultVHost string
-	Limits                    topology.Limits // that this node applies to declarations
+	Limits                    topology.Limits // this node's limits for declarations
 }
 
 // Check returns the state of each queue, and changes nothing.

@@ -34,12 +34,12 @@ func TestDownstreamChangesInvalidateTheCache(t *testing.T) {
 		{"the alternate of a destination appears", func() { f.exchange("bottom", topology.Fanout, nil); f.bind("bottom", "q", "", nil) }, "q"},
 		{"it loses its binding", func() { f.unbind("bottom", "q", "", nil) }, ""},
 		{"the destination gets a binding", func() { f.bind("middle", "q", "k", nil) }, "q"},
-		{"the queue goes", func() { f.apply(topology.DeleteQueue{VHost: "/", Name: "q"}) }, ""},
-		{"the queue comes back, unbound", func() { f.queue("q") }, ""},
+		{"the queue is deleted", func() { f.apply(topology.DeleteQueue{VHost: "/", Name: "q"}) }, ""},
+		{"the queue is re-created without bindings", func() { f.queue("q") }, ""},
 		{"and bound", func() { f.bind("top", "q", "", nil) }, "q"},
-		{"the exchange goes", func() { f.apply(topology.DeleteExchange{VHost: "/", Name: "top"}) }, "none"},
-		{"another of its name comes", func() { f.exchange("top", topology.Direct, nil) }, ""},
-		{"the vhost goes", func() { f.apply(topology.DeleteVHost{Name: "/"}) }, "none"},
+		{"the exchange is deleted", func() { f.apply(topology.DeleteExchange{VHost: "/", Name: "top"}) }, "none"},
+		{"the exchange is re-created", func() { f.exchange("top", topology.Direct, nil) }, ""},
+		{"the vhost is deleted", func() { f.apply(topology.DeleteVHost{Name: "/"}) }, "none"},
 	} {
 		step.change()
 		for range 2 * admitEvery {

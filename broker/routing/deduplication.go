@@ -23,7 +23,7 @@ func checkFor(x *topology.Exchange) *queue.DuplicateCheck {
 type deferredExchange struct {
 	x      *exchange
 	parent int      // the deferred exchange that led to it, as an index plus one; 0: none did
-	before progress // of the walk when it entered x
+	before progress // the walk's progress when it entered x
 }
 
 // progress is the length of each of a walk's lists of queues.

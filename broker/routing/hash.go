@@ -41,13 +41,13 @@ func newRing(def *topology.Exchange) *ring {
 func (r *ring) add(b *topology.Binding, to target) {
 	i, _ := r.find(b.Serial)
 	r.bindings = slices.Insert(r.bindings, i, ringBinding{b.Serial, b.Weight(), to})
-	r.divide()
+	r.assignBuckets()
 }
 
 func (r *ring) remove(b *topology.Binding, _ target) {
 	if i, ok := r.find(b.Serial); ok {
 		r.bindings = slices.Delete(r.bindings, i, i+1)
-		r.divide()
+		r.assignBuckets()
 	}
 }
 
@@ -55,8 +55,8 @@ func (r *ring) find(serial uint64) (int, bool) {
 	return slices.BinarySearchFunc(r.bindings, serial, func(b ringBinding, s uint64) int { return cmp.Compare(b.serial, s) })
 }
 
-// divide reassigns the buckets. Only the first binding to each destination counts.
-func (r *ring) divide() {
+// assignBuckets reassigns the buckets. Only the first binding to each destination counts.
+func (r *ring) assignBuckets() {
 	seen := make(map[target]struct{}, len(r.bindings))
 	r.ends = r.ends[:0]
 	buckets := 0
@@ -155,10 +155,10 @@ func jump(key uint64, buckets int) int {
 // modulus implements x-modulus-hash: the hash of the routing keys, modulo the number of destinations. Destinations are
 // sorted by name.
 type modulus struct {
-	places []modulusPlace
+	places []modulusTarget
 }
 
-type modulusPlace struct {
+type modulusTarget struct {
 	name  string // kind and name
 	to    target
 	count int // number of bindings
@@ -172,7 +172,7 @@ func place(b *topology.Binding) string {
 }
 
 func (m *modulus) find(name string) (int, bool) {
-	return slices.BinarySearchFunc(m.places, name, func(p modulusPlace, name string) int { return strings.Compare(p.name, name) })
+	return slices.BinarySearchFunc(m.places, name, func(p modulusTarget, name string) int { return strings.Compare(p.name, name) })
 }
 
 func (m *modulus) add(b *topology.Binding, to target) {
@@ -182,7 +182,7 @@ func (m *modulus) add(b *topology.Binding, to target) {
 		m.places[i].count++
 		return
 	}
-	m.places = slices.Insert(m.places, i, modulusPlace{name, to, 1})
+	m.places = slices.Insert(m.places, i, modulusTarget{name, to, 1})
 }
 
 func (m *modulus) remove(b *topology.Binding, _ target) {

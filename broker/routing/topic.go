@@ -27,9 +27,9 @@ type node struct {
 
 func newTopic() *topic { return &topic{} }
 
-// normal splits a pattern into words and normalizes each run of wildcards to stars followed by at most one #. For
+// normalize splits a pattern into words and normalizes each run of wildcards to stars followed by at most one #. For
 // example, #.*.# becomes *.#.
-func normal(pattern string) []string {
+func normalize(pattern string) []string {
 	if pattern == "" {
 		return nil
 	}
@@ -58,7 +58,7 @@ func normal(pattern string) []string {
 
 func (t *topic) add(b *topology.Binding, to target) {
 	n := &t.root
-	for _, word := range normal(b.RoutingKey) {
+	for _, word := range normalize(b.RoutingKey) {
 		next := n.child(word)
 		if next == nil {
 			next = t.grow(n, word)
@@ -69,7 +69,7 @@ func (t *topic) add(b *topology.Binding, to target) {
 }
 
 func (t *topic) remove(b *topology.Binding, to target) {
-	words := normal(b.RoutingKey)
+	words := normalize(b.RoutingKey)
 	path := make([]*node, 1, len(words)+1)
 	path[0] = &t.root
 	for i, word := range words {

@@ -76,7 +76,7 @@ func TestConsistentHash(t *testing.T) {
 	}
 	f.unbind("h", "new", "1", nil)
 	if !slices.Equal(before, where()) {
-		t.Error("a place that came and went has left something behind")
+		t.Error("adding and removing a destination changed the routing")
 	}
 	f.unbind("h", "q0", "1", nil)
 	if got := f.share("h", n, noMessage)["q0"]; got < n/2 {
@@ -121,7 +121,7 @@ func TestHashOfHeadersAndProperties(t *testing.T) {
 		a := f.names(c.Route("header", "k", nil, message{headers: topology.Arguments{"id": "1"}}).Queues)
 		b := f.names(c.Route("header", "k", nil, message{headers: topology.Arguments{"id": "4"}}).Queues)
 		if a == b {
-			t.Fatalf("a cache keeps what a header decides: %s %s", a, b)
+			t.Fatalf("a header-dependent route was cached: %s %s", a, b)
 		}
 	}
 }
@@ -183,7 +183,7 @@ func TestRandomAndLocal(t *testing.T) {
 		seen[f.names(c.Route("r", "k", nil, nil).Queues)] = true
 	}
 	if len(seen) != 4 {
-		t.Errorf("a cache decides what chance should: %v", seen)
+		t.Errorf("a random route was cached: %v", seen)
 	}
 	for _, exchange := range []string{"r", "l"} {
 		for i := range 4 {
@@ -217,14 +217,14 @@ func TestDelayed(t *testing.T) {
 		{"a delay waits, whether it can be routed or not", "late", "none", int32(1500), "", 1500 * time.Millisecond},
 		{"no delay", "late", "k", nil, "then", 0},
 		{"no delay and no queue", "late", "none", nil, "lost", 0},
-		{"a negative delay is none", "late", "k", int64(-5), "then", 0},
-		{"a delay of zero is none", "late", "k", uint8(0), "then", 0},
+		{"a negative delay is ignored", "late", "k", int64(-5), "then", 0},
+		{"a zero delay is ignored", "late", "k", uint8(0), "then", 0},
 		{"a delay may be text", "late", "k", "20", "", 20 * time.Millisecond},
 		{"a delay may be a fraction", "late", "k", 20.9, "", 20 * time.Millisecond},
-		{"a delay that is no number is none", "late", "k", "soon", "then", 0},
-		{"a delay of fifty days is none", "late", "k", int64(1 << 32), "then", 0},
+		{"a non-numeric delay is ignored", "late", "k", "soon", "then", 0},
+		{"a delay of fifty days is ignored", "late", "k", int64(1 << 32), "then", 0},
 		{"some go on and some wait", "both", "k", int32(1), "now", time.Millisecond},
-		{"elsewhere the header means nothing", "amq.fanout", "k", int32(1), "lost", 0},
+		{"other exchanges ignore the header", "amq.fanout", "k", int32(1), "lost", 0},
 	} {
 		m := message{headers: topology.Arguments{"x-delay": tt.delay}}
 		r := f.table.Route("/", tt.exchange, tt.key, nil, m)

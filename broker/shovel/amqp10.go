@@ -43,8 +43,8 @@ func (a *attempt) connectSender(ctx context.Context) (*amqpclient.Sender, error)
 	})
 }
 
-// rewrite10 prepares a message of either protocol for an AMQP 1.0 destination. The bare message and the footer of
-// an AMQP 1.0 message stay as they are, byte for byte. What describes only the delivery from the source is removed.
+// rewrite10 prepares a message of either protocol for an AMQP 1.0 destination. The bare message and the footer of an
+// AMQP 1.0 message are preserved byte for byte. Fields that describe only the delivery from the source are removed.
 func (a *attempt) rewrite10(m *forward.Message) error {
 	payload := m.Body
 	if !m.AMQP10 {

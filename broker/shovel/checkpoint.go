@@ -17,8 +17,8 @@ const checkpointPrefix = "{"
 
 // checkpoint is the replicated progress of a shovel.
 type checkpoint struct {
-	Remaining   *int64   `json:"remaining,omitempty"`    // of src-delete-after; nil until it is known
-	Revision    uint64   `json:"revision,omitempty"`     // of the parameter that Remaining belongs to
+	Remaining   *int64   `json:"remaining,omitempty"`    // messages left for src-delete-after; nil until known
+	Revision    uint64   `json:"revision,omitempty"`     // the parameter revision that Remaining belongs to
 	QueueLength bool     `json:"queue_length,omitempty"` // Remaining began as the source's length
 	Position    position `json:"position,omitzero"`
 }

@@ -32,7 +32,7 @@ type Definition struct {
 	// Warnings name the keys that have no effect in this combination, and report a shovel that loops.
 	Warnings []string
 
-	revision uint64 // of the parameter
+	revision uint64 // the parameter's revision
 
 	source, destination end
 	consumerArguments   wire.Table
@@ -50,10 +50,10 @@ type Definition struct {
 
 // end is the source or the destination. Nil means that a key was not given.
 type end struct {
-	prefix               string // of its keys
+	prefix               string // key prefix in the definition
 	protocol             string
 	uris                 []amqpclient.URI
-	address              *string // of an AMQP 1.0 end, which has none of the fields below
+	address              *string // set for an AMQP 1.0 end, which has none of the fields below
 	queue, exchange, key *string
 	queueArguments       wire.Table
 	predeclared          *bool

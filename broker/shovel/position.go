@@ -35,7 +35,7 @@ type position struct {
 	Since  int64  `json:"since,omitempty"`  // atTime: the shovel's first start, in Unix seconds
 	Next   int64  `json:"next,omitempty"`   // atOffset: all earlier messages are forwarded
 	Stream string `json:"stream,omitempty"` // the stream's identity, if the source reports it
-	Digest uint64 `json:"digest,omitempty"` // of the message before Next; 0: unknown
+	Digest uint64 `json:"digest,omitempty"` // digest of the message before Next; 0: unknown
 }
 
 // rewound returns the position at the beginning of whichever stream has the source's name.

@@ -25,7 +25,7 @@ type Provider struct {
 	Client      amqpclient.Config
 	ClusterName func() string
 	Predeclared bool          // the default of src-predeclared and dest-predeclared
-	Level       func() uint64 // of the cluster; nil: the highest
+	Level       func() uint64 // returns the cluster level; nil means the highest
 
 	Clock func() time.Time // the cluster time; nil: the system clock
 }

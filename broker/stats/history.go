@@ -57,7 +57,7 @@ func (h *History) Add(second int64, row []uint64, keep Retention) bool {
 		h.values = append(h.values, row[c])
 	}
 	if n := len(h.times); (n >= minRows && n == cap(h.times)) || n > keep.Rows()*3/2 {
-		h.thin(second, keep)
+		h.downsample(second, keep)
 	}
 	return true
 }
@@ -125,8 +125,8 @@ func (h *History) differs(row []uint64) (differs bool) {
 	return true
 }
 
-// thin drops expired rows and keeps only the last row in each step.
-func (h *History) thin(now int64, keep Retention) {
+// downsample drops expired rows and keeps only the last row in each step.
+func (h *History) downsample(now int64, keep Retention) {
 	width, kept := len(h.changed), 0
 	for i, at := range h.times {
 		step := keep.step(now - at)

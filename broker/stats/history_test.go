@@ -65,7 +65,7 @@ func TestRatesWorkWithCoarseRetention(t *testing.T) {
 		for s := range int64(200) {
 			h.Add(s, []uint64{uint64(2 * s)}, keep.WithRates())
 		}
-		h.thin(199, keep.WithRates())
+		h.downsample(199, keep.WithRates())
 		f := h.Figures(Schema{{Name: "publish"}}, []uint64{398}, 199, &Ranges{})
 		if rate := f.Rate(Schema{{Name: "publish"}}, 0); rate != 2 {
 			t.Errorf("%v: %v a second, want 2", keep, rate)
@@ -96,7 +96,7 @@ func TestRates(t *testing.T) {
 	}
 	h.Add(101, []uint64{0, 0}, keepAll) // the counters were reset
 	if f = h.Figures(schema, nil, 101, &Ranges{}); f.Rate(schema, 0) != 0 || f.Rate(schema, 1) != -10 {
-		t.Errorf("anew: %v and %v, want 0 and -10", f.Rate(schema, 0), f.Rate(schema, 1))
+		t.Errorf("after a reset: %v and %v, want 0 and -10", f.Rate(schema, 0), f.Rate(schema, 1))
 	}
 }
 

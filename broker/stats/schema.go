@@ -51,10 +51,10 @@ var LengthSchema = Schema{{"messages", Lengths, true}, {"messages_ready", Length
 
 // QueueSchema lists the sampled metrics of a queue: lengths, message events (except those specific to publishers) and
 // pending dead letters.
-var QueueSchema = slices.Concat(LengthSchema, MessageSchema[:1], MessageSchema[ofPublishers:], Schema{{Name: "disk_reads", Family: Rates}, {"messages_dlx", Lengths, true}})
+var QueueSchema = slices.Concat(LengthSchema, MessageSchema[:1], MessageSchema[publisherColumns:], Schema{{Name: "disk_reads", Family: Rates}, {"messages_dlx", Lengths, true}})
 
-// ofPublishers is the number of publisher columns at the start of MessageSchema.
-const ofPublishers = 4
+// publisherColumns is the number of publisher columns at the start of MessageSchema.
+const publisherColumns = 4
 
 // Publishes is the index of the publish counter in QueueSchema.
 var Publishes = len(LengthSchema)

@@ -130,7 +130,7 @@ func TestDepth(t *testing.T) {
 		ok    bool
 	}{
 		{"signed by the trusted one", 0, root.Sign(t, "client"), true},
-		{"one between, none allowed", 0, chained, false},
+		{"one intermediate, none allowed", 0, chained, false},
 		{"one between, one allowed", 1, chained, true},
 	} {
 		files := newFiles(t, root)

@@ -64,7 +64,7 @@ func decrypt(file []byte, password string) ([]byte, error) {
 			block = &pem.Block{Type: "PRIVATE KEY", Bytes: der}
 		//lint:ignore SA1019 keys are still encrypted that way, and the file is the operator's own
 		case x509.IsEncryptedPEMBlock(block):
-			//lint:ignore SA1019 likewise
+			//lint:ignore SA1019 needed for the same legacy keys
 			der, err := x509.DecryptPEMBlock(block, []byte(password))
 			if err != nil {
 				return nil, err

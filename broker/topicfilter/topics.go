@@ -93,7 +93,7 @@ func skip(filter, topic string) string {
 	if isSystem(topic) && startsWithWildcard(filter) {
 		return "%" // follows "$"
 	}
-	start := 0 // of the current level of topic
+	start := 0 // offset of the current topic level
 	for want := range strings.SplitSeq(filter, "/") {
 		if start > len(topic) {
 			return topic // it has too few levels, and its descendants may match

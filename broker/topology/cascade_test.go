@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// story formats changes for comparison.
-func story(changes []Change) []string {
+// formatChanges formats changes for comparison.
+func formatChanges(changes []Change) []string {
 	var lines []string
 	for _, c := range changes {
 		switch c.Kind {
@@ -41,7 +41,7 @@ func TestDeletionCascades(t *testing.T) {
 			[]Command{durable("q", nil), exchange("x", Direct), bindQueue("x", "q", "a", nil), bindQueue("x", "q", "b", nil)},
 			DeleteQueue{VHost: "/", Name: "q"},
 			[]string{"-b x>q", "-b x>q", "-q q"}},
-		{"an auto-delete exchange goes with its last binding",
+		{"an auto-delete exchange is deleted with its last binding",
 			[]Command{durable("q", nil), autoDelete("x"), bindQueue("x", "q", "a", nil), bindQueue("x", "q", "b", nil)},
 			DeleteQueue{VHost: "/", Name: "q"},
 			[]string{"-b x>q", "-b x>q", "-q q", "-x x"}},
@@ -49,7 +49,7 @@ func TestDeletionCascades(t *testing.T) {
 			[]Command{durable("q", nil), durable("p", nil), autoDelete("x"), bindQueue("x", "q", "a", nil), bindQueue("x", "p", "b", nil)},
 			DeleteQueue{VHost: "/", Name: "q"},
 			[]string{"-b x>q", "-q q"}},
-		{"an auto-delete exchange without a binding yet stays when one to it goes",
+		{"an unused auto-delete exchange survives the removal of a binding to it",
 			[]Command{autoDelete("x"), exchange("s", Fanout), bindExchange("s", "x")},
 			Unbind(bindExchange("s", "x")),
 			[]string{"-b s>x"}},
@@ -71,12 +71,12 @@ func TestDeletionCascades(t *testing.T) {
 			[]Command{exchange("x", Fanout), bindExchange("x", "x")},
 			DeleteExchange{"/", "x", false},
 			[]string{"-b x>x", "-x x"}},
-		{"a connection's end takes its queues in order",
+		{"closing a connection deletes its queues in order",
 			[]Command{exclusive("b", "c1"), exclusive("a", "c1"), exclusive("c", "c2"), autoDelete("x"),
 				Bind{Binding: Binding{VHost: "/", Source: "x", Destination: "a"}, Connection: "c1"}},
 			DeleteOwned{Owner: "c1"},
 			[]string{"-q b", "-b x>a", "-q a", "-x x"}},
-		{"a node's new process drops what the old one held",
+		{"a node restart drops its transient queues",
 			[]Command{exclusive("b", "c1"), durable("q", nil)},
 			DropTransient{Home: "a@1", BeforeEpoch: 4},
 			[]string{"-q b"}},
@@ -90,7 +90,7 @@ func TestDeletionCascades(t *testing.T) {
 			[]Command{durable("q", nil), ofType("late", Delayed, Arguments{"x-delayed-type": Direct}), bindQueue("late", "q", "k", nil)},
 			DeleteExchange{"/", "late", false},
 			[]string{"-b late>q", "-x late", "-q amq.delayed.late"}},
-		{"the cluster's restart takes what is not durable, and not the auto-delete exchanges that are",
+		{"a cluster restart drops non-durable exchanges but keeps durable auto-delete ones",
 			[]Command{durable("q", nil), DeclareExchange{Exchange: Exchange{VHost: "/", Name: "v", Type: RecentHistory}}, bindQueue("v", "q", "", nil),
 				DeclareExchange{Exchange: Exchange{VHost: "/", Name: "s", Type: Fanout, AutoDelete: true, Durable: true}}, bindExchange("s", "v"),
 				DeclareExchange{Exchange: Exchange{VHost: "/", Name: "later", Type: Fanout}}},
@@ -100,7 +100,7 @@ func TestDeletionCascades(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			top := New()
 			must(t, top, tt.setup...)
-			if got := story(must(t, top, tt.command).Changes); !slices.Equal(got, tt.want) {
+			if got := formatChanges(must(t, top, tt.command).Changes); !slices.Equal(got, tt.want) {
 				t.Errorf("Apply(%+v)\n got %q\nwant %q", tt.command, got, tt.want)
 			}
 			checkIndexes(t, top)
@@ -130,7 +130,7 @@ func TestMainReturnsTheRequestedChange(t *testing.T) {
 	} {
 		got := ""
 		if r := must(t, top, tt.command); r.Main().Kind != 0 {
-			got = story([]Change{r.Main()})[0]
+			got = formatChanges([]Change{r.Main()})[0]
 		}
 		if got != tt.want {
 			t.Errorf("Apply(%+v) was for %q, want %q", tt.command, got, tt.want)
@@ -146,7 +146,7 @@ func checkIndexes(t testing.TB, top *Topology) {
 		queues += len(v.queues) + len(v.hidden)
 		for _, q := range v.hidden {
 			if top.byID[q.ID] != q || !v.owns(q) {
-				t.Fatalf("hidden queue %+v is nobody's", q)
+				t.Fatalf("hidden queue %+v has no exchange", q)
 			}
 		}
 		from, to := 0, 0

@@ -61,15 +61,15 @@ func (x *Exchange) HistoryLength() int64 {
 	return defaultHistory
 }
 
-// otherWords are names that RabbitMQ reports as an invalid, rather than unknown, exchange type (compatibility row D2).
-var otherWords = []string{"queue", "exchange", "binding", "policy", "operator_policy", "classic", "quorum", "stream"}
+// invalidTypeNames are names that RabbitMQ reports as an invalid, rather than unknown, exchange type (compatibility row D2).
+var invalidTypeNames = []string{"queue", "exchange", "binding", "policy", "operator_policy", "classic", "quorum", "stream"}
 
 // checkExchangeType rejects unsupported exchange types.
 func checkExchangeType(name string) error {
 	switch {
 	case slices.Contains(ExchangeTypes(), name), name == FederationUpstream:
 		return nil
-	case name == "" || slices.Contains(otherWords, name):
+	case name == "" || slices.Contains(invalidTypeNames, name):
 		return refuse(ErrPreconditionFailed, "invalid exchange type '%s'", name)
 	}
 	return refuse(ErrPreconditionFailed, unknownExchange, name)

@@ -23,11 +23,11 @@ func TestParametersAreDeletedWithTheirVHost(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]Command{
-		"no such vhost":        SetParameter{Parameter{VHost: "w", Component: "shovel", Name: "s"}},
-		"a vhost's, of nobody": SetParameter{Parameter{VHost: "/", Name: "s"}},
-		"without a name":       SetParameter{Parameter{}},
-		"no JSON":              SetParameter{Parameter{Name: "s", Value: struct{}{}}},
-		"there is none":        ClearParameter{VHost: "/", Component: "shovel", Name: "t"},
+		"no such vhost":             SetParameter{Parameter{VHost: "w", Component: "shovel", Name: "s"}},
+		"vhost without a component": SetParameter{Parameter{VHost: "/", Name: "s"}},
+		"without a name":            SetParameter{Parameter{}},
+		"no JSON":                   SetParameter{Parameter{Name: "s", Value: struct{}{}}},
+		"there is none":             ClearParameter{VHost: "/", Component: "shovel", Name: "t"},
 	} {
 		if err := apply(c); err == nil {
 			t.Errorf("%s: %+v was not refused", name, c)

@@ -73,8 +73,8 @@ func (p *policies) enter(q *Queue) {
 	p.effective[q.ID] = f
 }
 
-// say reports whether any policy defines key.
-func (p *policies) say(key string) bool {
+// hasKey reports whether any policy defines key.
+func (p *policies) hasKey(key string) bool {
 	for _, r := range [...]*rules{&p.user, &p.operator} {
 		for _, one := range r.byName {
 			if _, ok := one.Definition[key]; ok {
@@ -209,7 +209,7 @@ func (t *Topology) QueuePolicies(q *Queue) (user, operator *policy.Policy) {
 func (t *Topology) GroupSizes() map[uint64]int {
 	sizes := make(map[uint64]int)
 	for _, v := range t.vhosts {
-		if !v.policies.say(policy.TargetGroupSize) {
+		if !v.policies.hasKey(policy.TargetGroupSize) {
 			continue
 		}
 		for id, f := range v.policies.effective {

@@ -48,7 +48,7 @@ func TestPoliciesTakeEffectImmediately(t *testing.T) {
 		{ClearPolicy{VHost: "/", Name: "a"}, []string{"policies", "q q1", "q q2"}},
 	} {
 		if got := effects(must(t, top, step.command).Changes); !slices.Equal(got, step.want) {
-			t.Errorf("Apply(%+v) told of %q, want %q", step.command, got, step.want)
+			t.Errorf("Apply(%+v) reported %q, want %q", step.command, got, step.want)
 		}
 	}
 	if _, has := old.AlternateExchange(); has {
@@ -99,7 +99,7 @@ func TestRefusedPoliciesAndVHosts(t *testing.T) {
 		{"a policy without a name", setPolicy("", "q", policy.Queues, map[string]any{"max-length": int64(5)}), ErrPreconditionFailed},
 		{"a policy with a bad pattern", setPolicy("p", "(", policy.Queues, map[string]any{"max-length": int64(5)}), ErrPreconditionFailed},
 		{"a policy with an unknown key", setPolicy("p", "q", policy.Queues, map[string]any{"no-such-key": int64(5)}), ErrPreconditionFailed},
-		{"a policy that is no JSON", setPolicy("p", "q", policy.Queues, map[string]any{"max-length": struct{}{}}), ErrPreconditionFailed},
+		{"a policy with a non-JSON value", setPolicy("p", "q", policy.Queues, map[string]any{"max-length": struct{}{}}), ErrPreconditionFailed},
 		{"a missing policy is cleared", ClearPolicy{VHost: "/", Name: "p"}, ErrNotFound},
 		{"a policy of a missing vhost", SetPolicy{VHost: "none", Policy: policy.Policy{Name: "p"}}, ErrNotAllowed},
 		{"a limit is unknown", SetVHostLimits{VHost: "/", Limits: map[string]int64{"max-hats": 1}}, ErrPreconditionFailed},
@@ -128,7 +128,7 @@ func TestVHostMetadata(t *testing.T) {
 		t.Errorf("the vhost's default type gave %v", q.Arguments)
 	}
 	if r := must(t, top, DeclareQueue{Queue: Queue{VHost: "v", Name: "q", Durable: true}}); r.Created {
-		t.Error("a queue without a type was made anew")
+		t.Error("a queue without a type was re-created")
 	}
 	if _, err := top.Apply(DeleteVHost{Name: "v"}); !errors.Is(err, ErrPreconditionFailed) {
 		t.Errorf("a protected vhost: %v", err)

@@ -169,7 +169,7 @@ func TestReplicasAgree(t *testing.T) {
 				t.Fatalf("seed %d, command %d, %+v: snapshots differ", s, i, c)
 			}
 			if (len(ra.Changes) > 0) == bytes.Equal(before, snapshot) {
-				t.Fatalf("seed %d, command %d, %+v: state and changes disagree: %q", s, i, c, story(ra.Changes))
+				t.Fatalf("seed %d, command %d, %+v: state and changes disagree: %q", s, i, c, formatChanges(ra.Changes))
 			}
 			if i%97 == 0 { // a restart in the middle changes nothing
 				if b, err = RestoreTopology(snapshot); err != nil {

@@ -6,7 +6,7 @@ import "github.com/warrenmq/warren/broker/level"
 const (
 	MaxPublishRate     = "max-publish-rate"      // messages per second
 	MaxPublishByteRate = "max-publish-byte-rate" // bytes of message bodies per second
-	MaxStoredBytes     = "max-stored-bytes"      // of message bodies
+	MaxStoredBytes     = "max-stored-bytes"      // total body size
 )
 
 // Quotas lists the names of the quotas.

@@ -26,7 +26,7 @@ func TestE2ReviseUpdatesQueueArguments(t *testing.T) {
 			"inequivalent arg 'x-max-priority' for queue 'q' in vhost '/': received '6' but current is '5'"},
 		{"another type", Arguments{"x-queue-type": "quorum", "x-max-priority": int32(5)}, nil, nil,
 			"inequivalent arg 'x-queue-type' for queue 'q' in vhost '/': received 'quorum' but current is 'classic'"},
-		{"a limit that is none", Arguments{"x-max-length": int32(-1), "x-max-priority": int32(5)}, nil, nil,
+		{"an invalid limit", Arguments{"x-max-length": int32(-1), "x-max-priority": int32(5)}, nil, nil,
 			"invalid arg 'x-max-length' for queue 'q' in vhost '/': {value_negative,-1}"},
 		{"not durable", was, func(q *Queue) { q.Durable = false }, nil, "inequivalent arg 'durable' for queue 'q' in vhost '/': received 'false' but current is 'true'"},
 		{"another queue", was, func(q *Queue) { q.Name = "none" }, nil, "no queue 'none' in vhost '/'"},
@@ -54,7 +54,7 @@ func TestE2ReviseUpdatesQueueArguments(t *testing.T) {
 				t.Errorf("%+v, want %v; the former value has %v", now, tt.want, made.Queue.Arguments)
 			}
 			if changed := !sameJSON(tt.want, was); changed != (len(r.Changes) == 1 && r.Changes[0].Kind == QueueChanged && r.Main().Queue == now) {
-				t.Errorf("it changed: %t; told are %+v", changed, r.Changes)
+				t.Errorf("changed: %t; reported %+v", changed, r.Changes)
 			}
 		})
 	}

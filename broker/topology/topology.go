@@ -34,7 +34,7 @@ type Topology struct {
 	groups index // replicated queues by their group
 
 	parameters   map[parameterKey]Parameter
-	links        map[parameterKey]Link // of the shovels and upstreams that were set, paused or resumed at level 3
+	links        map[parameterKey]Link // shovels and upstreams that were set, paused or resumed at level 3
 	linkRevision uint64                // the last Link.Revision
 
 	lastID queue.ID

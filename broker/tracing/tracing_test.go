@@ -102,7 +102,7 @@ func TestSpansJoinTheTraceOfTheirMessage(t *testing.T) {
 		t.Errorf("Get: %v, %v", ok, err)
 	}
 	if c.confirmed != 3 || c.delivered != 2 {
-		t.Errorf("the client heard %d confirms and got %d messages", c.confirmed, c.delivered)
+		t.Errorf("the client got %d confirms and %d messages", c.confirmed, c.delivered)
 	}
 	stop() // flushes the remaining spans
 	if err := <-ended; err != nil {

@@ -10,25 +10,25 @@ import (
 
 // nodes simulates the in-memory logs of several nodes and the dead-letter routes between their queues.
 type nodes struct {
-	t     *testing.T
-	logs  []*Log
-	homes map[queue.ID]int
-	ways  map[queue.ID]queue.ID
-	seqs  map[queue.Session]uint64
+	t      *testing.T
+	logs   []*Log
+	homes  map[queue.ID]int
+	routes map[queue.ID]queue.ID
+	seqs   map[queue.Session]uint64
 }
 
 const nodeBytes, letterBytes = 1 << 20, 16 << 10
 
 // newNodes creates queue i+1 on node homes[i]. ways maps each queue to its dead-letter target.
-func newNodes(t *testing.T, homes []int, ways map[queue.ID]queue.ID) *nodes {
-	n := &nodes{t: t, homes: make(map[queue.ID]int), ways: ways, seqs: make(map[queue.Session]uint64)}
+func newNodes(t *testing.T, homes []int, routes map[queue.ID]queue.ID) *nodes {
+	n := &nodes{t: t, homes: make(map[queue.ID]int), routes: routes, seqs: make(map[queue.Session]uint64)}
 	for i, home := range homes {
 		for home >= len(n.logs) {
 			n.logs = append(n.logs, NewLog(nodeBytes, func([]queue.ID) {}))
 		}
 		id := queue.ID(i + 1)
 		n.homes[id] = home
-		n.propose(home, queue.EncodeCommands(queue.Configure{Queue: id, Settings: queue.Settings{Name: fmt.Sprint(id), DeadLetters: ways[id] != 0}}))
+		n.propose(home, queue.EncodeCommands(queue.Configure{Queue: id, Settings: queue.Settings{Name: fmt.Sprint(id), DeadLetters: routes[id] != 0}}))
 	}
 	return n
 }
@@ -72,7 +72,7 @@ func (n *nodes) die(id queue.ID) {
 // pass moves a queue's dead letters to its target and returns how many were accepted. A rejected one blocks later ones
 // with the same hop count.
 func (n *nodes) pass(id queue.ID) (arrived int) {
-	from, to := n.homes[id], n.ways[id]
+	from, to := n.homes[id], n.routes[id]
 	var letters []queue.DeadLetter
 	n.logs[from].Locked(func(s *queue.State) { letters = s.Queue(id).DeadLetters(0, 1<<20) })
 	full := map[uint8]bool{}
@@ -130,27 +130,27 @@ func TestDeadLettersFromAnotherNodeAreBounded(t *testing.T) {
 // Full nodes whose queues dead-letter into each other do not deadlock, whether the route is a chain or a cycle.
 func TestDeadLetteringBetweenFullNodesDoesNotDeadlock(t *testing.T) {
 	for name, c := range map[string]struct {
-		homes []int
-		ways  map[queue.ID]queue.ID
+		homes  []int
+		routes map[queue.ID]queue.ID
 	}{
-		"to and fro":                  {[]int{0, 1, 0, 1}, map[queue.ID]queue.ID{1: 4, 2: 3}},
-		"to and fro and to again":     {[]int{0, 1, 0, 1, 0}, map[queue.ID]queue.ID{1: 2, 2: 3, 3: 4, 4: 5}},
-		"there and on at home":        {[]int{0, 1, 1, 0}, map[queue.ID]queue.ID{1: 2, 2: 3, 3: 4}},
-		"round":                       {[]int{0, 1}, map[queue.ID]queue.ID{1: 2, 2: 1}},
-		"round with a way into it":    {[]int{0, 1, 2}, map[queue.ID]queue.ID{1: 2, 2: 1, 3: 1}},
-		"round three":                 {[]int{0, 1, 2}, map[queue.ID]queue.ID{1: 2, 2: 3, 3: 1}},
-		"two rounds through one node": {[]int{0, 1, 0, 2}, map[queue.ID]queue.ID{1: 2, 2: 1, 3: 4, 4: 3}},
+		"to and fro":                      {[]int{0, 1, 0, 1}, map[queue.ID]queue.ID{1: 4, 2: 3}},
+		"to and fro and to again":         {[]int{0, 1, 0, 1, 0}, map[queue.ID]queue.ID{1: 2, 2: 3, 3: 4, 4: 5}},
+		"to another node, then within it": {[]int{0, 1, 1, 0}, map[queue.ID]queue.ID{1: 2, 2: 3, 3: 4}},
+		"round":                           {[]int{0, 1}, map[queue.ID]queue.ID{1: 2, 2: 1}},
+		"round with a way into it":        {[]int{0, 1, 2}, map[queue.ID]queue.ID{1: 2, 2: 1, 3: 1}},
+		"round three":                     {[]int{0, 1, 2}, map[queue.ID]queue.ID{1: 2, 2: 3, 3: 1}},
+		"two rounds through one node":     {[]int{0, 1, 0, 2}, map[queue.ID]queue.ID{1: 2, 2: 1, 3: 4, 4: 3}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { // sweeps take no virtual time, so they are never throttled
-				n := newNodes(t, c.homes, c.ways)
+				n := newNodes(t, c.homes, c.routes)
 				for round := range 60 {
-					for id := range c.ways { // publishers fill any free space
+					for id := range c.routes { // publishers fill any free space
 						n.flood(id)
 					}
 					moved := 0
 					for i := range c.homes {
-						if id := queue.ID(i + 1); c.ways[id] != 0 {
+						if id := queue.ID(i + 1); c.routes[id] != 0 {
 							n.die(id)
 							moved += n.pass(id)
 						} else {

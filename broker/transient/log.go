@@ -160,7 +160,7 @@ func (l *Log) fits(steps uint8, size int) bool {
 	defer l.mu.Unlock()
 	most := l.limit + l.limit/stepParts*uint64(steps)
 	if l.kept+uint64(size) > most {
-		l.tidy(uint64(size))
+		l.maybeSweep(uint64(size))
 	}
 	return l.kept+uint64(size) <= most || l.kept <= l.limit/2
 }
@@ -214,7 +214,7 @@ func (l *Log) apply(batch []byte, commands []queue.Command) ([]queue.Answer, []q
 		l.count(c, answers[i])
 	}
 	l.settled += returned - min(l.returned(commands), returned) // responses do not count messages removed by the delivery limit
-	l.tidy(0)
+	l.maybeSweep(0)
 	if l.spiller != nil && l.filling() {
 		l.spiller.signal()
 	}
@@ -319,9 +319,9 @@ func (l *Log) Leased() bool { return true }
 // Latency is 0: a batch is applied at once.
 func (l *Log) Latency() time.Duration { return 0 }
 
-// tidy sweeps if enough memory can be reclaimed. The threshold is lower if the additional bytes would exceed the limit.
+// maybeSweep sweeps if enough memory can be reclaimed. The threshold is lower if the additional bytes would exceed the limit.
 // The caller holds mu.
-func (l *Log) tidy(more uint64) {
+func (l *Log) maybeSweep(more uint64) {
 	much := l.kept >= sweepBytes && ((l.moved >= sweepBytes && l.moved >= l.kept/2) || l.settled > l.live/2)
 	if much || (l.kept+more > l.limit && l.settled > 0 && (l.settled > l.live/8 || !time.Now().Before(l.rested))) {
 		l.sweep()

@@ -212,7 +212,7 @@ func TestDeadLettersCanMoveWithinAFullLog(t *testing.T) {
 	}
 	w.control(queue.Settle{Queue: q1, Kind: queue.Expire, Ranges: []queue.Range{{First: 1, Last: n}}, Bytes: queue.UnknownBytes})
 	if answered != n {
-		t.Fatal("dead letters that are still to be passed on leave room")
+		t.Fatal("pending dead letters do not count toward the memory limit")
 	}
 	var letters []queue.DeadLetter
 	log.Locked(func(s *queue.State) { letters = s.Queue(q1).DeadLetters(0, 100) })
@@ -227,11 +227,11 @@ func TestDeadLettersCanMoveWithinAFullLog(t *testing.T) {
 	}
 	publish(q2, "moved", true)
 	if answered != n+1 {
-		t.Fatal("a dead letter waits for the room that it would leave")
+		t.Fatal("a dead letter waits for the memory that it would free")
 	}
 	w.control(queue.DeadLettered{Queue: q1, Ranges: []queue.Range{{First: 1, Last: n}}})
 	if answered != n+2 {
-		t.Fatal("what waited still waits when the dead letters have gone")
+		t.Fatal("publishes still wait after the dead letters were removed")
 	}
 	w.log.mu.Lock()
 	w.log.sweep()

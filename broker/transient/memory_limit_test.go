@@ -31,7 +31,7 @@ func TestQueueDeletionFreesDeadLetterMemory(t *testing.T) {
 		other := publish(q2, 2, 1)
 		time.Sleep(time.Minute)
 		if *other {
-			t.Fatal("there was room")
+			t.Fatal("the log was not full")
 		}
 		propose(queue.EncodeCommands(queue.Forget{Queue: q1}))
 		time.Sleep(time.Minute)

@@ -99,7 +99,7 @@ type spilling struct {
 	logged   bytes.Buffer
 	answered int
 	ended    chan struct{}
-	err      error // of Run
+	err      error // returned by Run
 }
 
 func withSpiller(t *testing.T, test func(*testing.T, *spilling)) {

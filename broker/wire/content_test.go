@@ -93,7 +93,7 @@ func TestPropertiesRefused(t *testing.T) {
 	}{
 		{"unexpected trailing bytes", append(bytes.Clone(full), 0)},
 		{"a second word of flags", []byte{0, 1, 0, 0}},
-		{"a flag of no property", []byte{0, 2, 0}},
+		{"an unknown property flag", []byte{0, 2, 0}},
 		{"headers of an unknown type", []byte("\x20\x00\x00\x00\x00\x03\x01kz")},
 	}
 	for _, tt := range tests {

@@ -40,7 +40,7 @@ func TestErrorCloseMethod(t *testing.T) {
 		{"a soft error closes its channel", PreconditionFailed, 7, false},
 		{"a hard error closes the connection", NotAllowed, 7, true},
 		{"a soft error of channel 0 closes the connection", AccessRefused, 0, true},
-		{"a code of no table closes the connection", 999, 7, true},
+		{"an unknown code must close the connection", 999, 7, true},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

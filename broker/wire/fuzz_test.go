@@ -35,9 +35,9 @@ func allocated() uint64 {
 	return sample[0].Value.Uint64()
 }
 
-// frugal fails if f allocates more than 64 KiB plus 4 times the input size. It retries, because other goroutines'
+// checkAllocations fails if f allocates more than 64 KiB plus 4 times the input size. It retries, because other goroutines'
 // allocations are counted too.
-func frugal(t *testing.T, input int, f func()) {
+func checkAllocations(t *testing.T, input int, f func()) {
 	t.Helper()
 	limit := uint64(4*input + 64<<10)
 	var spent uint64
@@ -56,7 +56,7 @@ func FuzzReader(f *testing.F) {
 	f.Add([]byte(ProtocolHeader))
 	f.Add([]byte("\x01\x00\x00\xff\xff\xff\xff"))
 	f.Fuzz(func(t *testing.T, in []byte) {
-		frugal(t, len(in), func() {
+		checkAllocations(t, len(in), func() {
 			r := NewReader(bytes.NewReader(in), 1<<30)
 			for err := error(nil); err == nil; {
 				_, err = r.ReadFrame()
@@ -84,7 +84,7 @@ func FuzzParseMethod(f *testing.F) {
 	f.Fuzz(func(t *testing.T, in []byte) {
 		var m Method
 		var err error
-		frugal(t, len(in), func() { m, err = ParseMethod(in) })
+		checkAllocations(t, len(in), func() { m, err = ParseMethod(in) })
 		if err != nil {
 			if codeOf(err) == 0 || m != nil {
 				t.Fatalf("% x: %v, %v", in, m, err)
@@ -123,7 +123,7 @@ func FuzzTable(f *testing.F) {
 	f.Fuzz(func(t *testing.T, in []byte) {
 		var table Table
 		var err error
-		frugal(t, len(in), func() { table, err = ParseTable(in) })
+		checkAllocations(t, len(in), func() { table, err = ParseTable(in) })
 		LookupTable(in, "x-death")
 		if err != nil {
 			return
@@ -154,7 +154,7 @@ func FuzzParseHeader(f *testing.F) {
 	f.Fuzz(func(t *testing.T, in []byte) {
 		var h ContentHeader
 		var err error
-		frugal(t, len(in), func() { h, err = ParseHeader(in) })
+		checkAllocations(t, len(in), func() { h, err = ParseHeader(in) })
 		if err != nil {
 			if codeOf(err) == 0 {
 				t.Fatalf("% x: %v", in, err)
@@ -169,7 +169,7 @@ func FuzzParseHeader(f *testing.F) {
 		}
 		checkAccepted(t, h.Properties)
 		var p Properties
-		frugal(t, len(in), func() { p, err = ParseProperties(h.Properties) })
+		checkAllocations(t, len(in), func() { p, err = ParseProperties(h.Properties) })
 		if err != nil { // valid headers that would take too much memory
 			return
 		}

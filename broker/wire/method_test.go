@@ -102,8 +102,8 @@ func TestParseMethodErrors(t *testing.T) { // compatibility row A10
 	}{
 		{"fields that end too early", publish[:len(publish)-1], FrameError, "FRAME_ERROR - cannot decode <<0,0,1,101,1,107>>"},
 		{"unexpected trailing bytes", append(bytes.Clone(publish), 7), FrameError, "FRAME_ERROR - cannot decode <<0,0,1,101,1,107,0,7>>"},
-		{"a table that is none", []byte("\x00\x0a\x00\x0b\x00\x00\x00\x01z"), FrameError, "FRAME_ERROR - cannot decode <<0,0,0,1,122>>"},
-		{"a short string that is no UTF-8", []byte("\x00\x3c\x00\x15\x01\xff"), FrameError, "FRAME_ERROR - Malformed UTF-8 in shortstr"},
+		{"a malformed table", []byte("\x00\x0a\x00\x0b\x00\x00\x00\x01z"), FrameError, "FRAME_ERROR - cannot decode <<0,0,0,1,122>>"},
+		{"a short string with invalid UTF-8", []byte("\x00\x3c\x00\x15\x01\xff"), FrameError, "FRAME_ERROR - Malformed UTF-8 in shortstr"},
 		{"unknown method", []byte{0, 60, 3, 231}, CommandInvalid, "COMMAND_INVALID - unknown method {60,999}"},
 		{"unknown class", []byte{0, 11, 0, 10}, CommandInvalid, "COMMAND_INVALID - unknown method {11,10}"},
 		{"no ids", []byte{0, 60}, CommandInvalid, "COMMAND_INVALID - unknown method {0,0}"},

@@ -44,16 +44,16 @@ func parseEntries(b []byte) (Table, error) {
 
 // build decodes the entries that s has checked and counted.
 func (s *scan) build(b []byte, slack int) (Table, error) {
-	if err := s.affordable(len(b), slack); err != nil {
+	if err := s.checkCost(len(b), slack); err != nil {
 		return nil, err
 	}
 	build := builder{s: string(b), counts: s.counts}
 	return build.table(len(b)), nil
 }
 
-// affordable rejects values that take far more memory than their encoding. A small table can take a few bytes on the
+// checkCost rejects values that take far more memory than their encoding. A small table can take a few bytes on the
 // wire and 300 in memory.
-func (s *scan) affordable(size, slack int) error {
+func (s *scan) checkCost(size, slack int) error {
 	if s.cost+len(s.counts)*12+size > 4*size+slack {
 		return errTableCost
 	}
@@ -88,7 +88,7 @@ func LookupTable(b []byte, key string) (any, bool) {
 // parseValue decodes one value of a table whose entries have the given size.
 func parseValue(b []byte, whole int) (any, bool) {
 	s := scan{counting: true}
-	if _, err := s.value(b, 1); err != nil || s.affordable(whole, acceptedSlack) != nil {
+	if _, err := s.value(b, 1); err != nil || s.checkCost(whole, acceptedSlack) != nil {
 		return nil, false
 	}
 	build := builder{s: string(b), counts: s.counts}

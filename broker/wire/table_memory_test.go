@@ -47,7 +47,7 @@ func TestTableMemory(t *testing.T) {
 			})
 			for _, n := range []int{1, 10, most / 30, most / 3, most - 1} {
 				in := build(n)
-				frugal(t, len(in), func() {
+				checkAllocations(t, len(in), func() {
 					if _, err := ParseTable(in); err != nil {
 						t.Fatal(err)
 					}

@@ -11,7 +11,7 @@ import (
 // Bounds of a field table.
 const (
 	TableDepthMax   = 32             // nesting depth of tables and arrays, including the outermost
-	TableEntriesMax = 1024           // of one table; message headers have room for brokerHeaders too
+	TableEntriesMax = 1024           // per table; message headers may also have brokerHeaders
 	ArrayEntriesMax = math.MaxUint16 // per array; CC may hold thousands of keys
 )
 

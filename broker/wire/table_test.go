@@ -63,7 +63,7 @@ func TestTableDialect(t *testing.T) {
 	}{
 		{"L is signed, 64 bits too", "0000000b016b4cffffffffffffffff", Table{"k": int64(-1)}},
 		{"any octet but 0 is true", "00000004016b7402", Table{"k": true}},
-		{"of a key that comes twice the first value counts", "00000008016b7401016b7400", Table{"k": true}},
+		{"the first value of a duplicate key wins", "00000008016b7401016b7400", Table{"k": true}},
 		{"a key may be empty", "000000020056", Table{"": nil}},
 		{"unknown type", "00000004016b7a01", nil},
 		{"short string, as the specification's s", "00000006016b73026161", nil},
@@ -116,7 +116,7 @@ func TestTableBounds(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			if got, err := ParseTable(mustTable(t, tt.table)); err != nil || !reflect.DeepEqual(got, tt.table) {
-				t.Errorf("does not come back: %v", err)
+				t.Errorf("round trip failed: %v", err)
 			}
 		})
 	}
@@ -216,7 +216,7 @@ func TestLookupTable(t *testing.T) {
 		t.Errorf("BCC = %v, want none", v)
 	}
 	if v, ok := LookupTable(nil, "CC"); ok {
-		t.Errorf("of no table: %v", v)
+		t.Errorf("lookup without a table: %v", v)
 	}
 	if n := testing.AllocsPerRun(100, func() { LookupTable(b, "BCC") }); n != 0 {
 		t.Errorf("a look-up in vain allocates %v times", n)

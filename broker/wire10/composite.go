@@ -99,7 +99,7 @@ type fields struct {
 type position struct {
 	items Iter
 	code  uint64
-	index int // of the field read last, from 1
+	index int // 1-based index of the last field read
 }
 
 // openFields starts to read a validated composite value.

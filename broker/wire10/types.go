@@ -53,7 +53,7 @@ func (m Map) Get(key string) (any, bool) {
 
 // Array is a sequence of values of one type.
 type Array struct {
-	Type       Type // of every item; never TypeDescribed
+	Type       Type // the element type; never TypeDescribed
 	Descriptor any  // describes every item, or nil
 	Items      []any
 }

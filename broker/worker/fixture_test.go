@@ -32,7 +32,7 @@ type fixture struct {
 	delay      time.Duration // the workers' ReconnectDelay
 	leftovers  string
 	noLease    atomic.Bool
-	calls      atomic.Int64 // of Specs and Current
+	calls      atomic.Int64 // calls to Specs and Current
 	batches    atomic.Int64
 
 	wanted     func() []workerstate.Wanted

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/workerstate"
 )
 
-// State is what a worker is doing.
+// State is a worker's current activity.
 type State string
 
 // The states of a worker.
@@ -28,7 +28,7 @@ type Stats struct {
 	Details   map[string]any // other changing fields of the status; they are sent between nodes as JSON
 }
 
-// Report is what a node knows of one of its workers. Nodes exchange it as JSON, so its field names must not change.
+// Report is the status of one worker on its node. Nodes exchange it as JSON, so its field names must not change.
 type Report struct {
 	Key        Key
 	Generation uint64
@@ -43,7 +43,7 @@ type Report struct {
 type Status struct {
 	Key       Key
 	Parameter string
-	Info      map[string]any // of the Spec; must not be modified
+	Info      map[string]any // shared with the Spec; must not be modified
 	State     State
 	Reason    string // why the worker is not running
 	Pause     topology.Pause

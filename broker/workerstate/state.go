@@ -68,7 +68,7 @@ type Record struct {
 	Key        Key
 	Owner      Assignment   // without a process if no node can run the worker
 	Stopping   []Assignment // earlier owners that may still be running the worker
-	Revision   uint64       // of the parameter that the owner must run (topology.Link)
+	Revision   uint64       // the parameter revision that the owner must run (topology.Link)
 	Removed    bool         // the worker is no longer defined; the record is deleted when Stopping is empty
 	Checkpoint []byte
 
@@ -84,7 +84,7 @@ func (r *Record) heldBy(a Assignment) bool {
 // State is the state machine. It is not safe for concurrent use.
 type State struct {
 	records    map[Key]Record
-	generation uint64 // of the last assignment
+	generation uint64 // the last assignment's generation
 }
 
 // New returns a state without workers.
@@ -106,7 +106,7 @@ func (s *State) sorted() []Record {
 	return slices.SortedFunc(s.Records(), func(a, b Record) int { return a.Key.Compare(b.Key) })
 }
 
-// Action is what a Command does.
+// Action is the operation of a Command.
 type Action uint8
 
 // The values are stored and must not change.

@@ -85,7 +85,7 @@ type Backend struct {
 	cfg                    Config
 	vhost, resource, topic check
 	tags                   []tagQuery
-	places                 chan struct{} // semaphore that limits connections
+	slots                  chan struct{} // semaphore that limits connections
 }
 
 // New returns a Backend.
@@ -112,7 +112,7 @@ func New(cfg Config) (*Backend, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
 	}
-	b := &Backend{cfg: cfg, places: make(chan struct{}, cmp.Or(cfg.Connections, defaultConnections))}
+	b := &Backend{cfg: cfg, slots: make(chan struct{}, cmp.Or(cfg.Connections, defaultConnections))}
 	var err error
 	for _, q := range []struct {
 		text string
@@ -155,7 +155,7 @@ func (b *Backend) Authorize(ctx context.Context, c auth.Credentials) (auth.Accou
 // user is a client found in the directory.
 type user struct {
 	name, dn, password string
-	clientID           string // of an MQTT client
+	clientID           string // MQTT only
 }
 
 // find authenticates a client against the directory and resolves its DN.
@@ -170,7 +170,7 @@ func (b *Backend) find(ctx context.Context, c auth.Credentials) (*user, error) {
 	case !c.Proven && c.Password == "": // this would be an unauthenticated bind (RFC 4513, section 5.1.2)
 		return nil, fmt.Errorf("user '%s' - unauthenticated bind not allowed", c.User)
 	}
-	about := named(c.User)
+	about := userVariables(c.User)
 	u := &user{name: c.User, dn: fillDN(b.cfg.UserDN, about), password: c.Password, clientID: c.ClientID}
 	login := Login{DN: fillDN(b.cfg.BindName, about), Password: c.Password}
 	if c.Proven {
@@ -232,25 +232,25 @@ func (b *Backend) lookUp(conn searcher, u *user) error {
 func (b *Backend) with(ctx context.Context, as Login, do func(*goldap.Conn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, b.cfg.Timeout)
 	defer cancel()
-	conn, err := b.reach(ctx, as)
+	conn, err := b.connectAny(ctx, as)
 	if err == nil {
 		err = do(conn)
 	}
-	return late(ctx, err)
+	return contextError(ctx, err)
 }
 
-// late replaces err with the context's error if the request timed out or was canceled.
-func late(ctx context.Context, err error) error {
+// contextError replaces err with the context's error if the request timed out or was canceled.
+func contextError(ctx context.Context, err error) error {
 	if err != nil && ctx.Err() != nil {
 		return fmt.Errorf("LDAP request canceled: %w", ctx.Err())
 	}
 	return err
 }
 
-// reach connects and binds to the first available server. The connection is closed when ctx ends.
-func (b *Backend) reach(ctx context.Context, as Login) (*goldap.Conn, error) {
+// connectAny connects and binds to the first available server. The connection is closed when ctx ends.
+func (b *Backend) connectAny(ctx context.Context, as Login) (*goldap.Conn, error) {
 	select {
-	case b.places <- struct{}{}:
+	case b.slots <- struct{}{}:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -261,7 +261,7 @@ func (b *Backend) reach(ctx context.Context, as Login) (*goldap.Conn, error) {
 		if err == nil {
 			context.AfterFunc(ctx, func() {
 				conn.Close()
-				<-b.places
+				<-b.slots
 			})
 			return conn, nil
 		}
@@ -270,7 +270,7 @@ func (b *Backend) reach(ctx context.Context, as Login) (*goldap.Conn, error) {
 			break // the other servers would reject the credentials too
 		}
 	}
-	<-b.places
+	<-b.slots
 	return nil, errors.Join(errs...)
 }
 
@@ -324,13 +324,13 @@ func (b *Backend) evaluate(ctx context.Context, u *user, query check, what, name
 	if login.isClient() {
 		login = Login{DN: u.dn, Password: u.password}
 	}
-	variables := named(u.name)
+	variables := userVariables(u.name)
 	variables["user_dn"] = u.dn
 	for k, v := range about {
 		variables[k] = v
 	}
-	granted, err := query(&question{
-		searcher:  visitor(sync.OnceValues(func() (*goldap.Conn, error) { return b.reach(ctx, login) })),
+	granted, err := query(&queryContext{
+		searcher:  lazyConn(sync.OnceValues(func() (*goldap.Conn, error) { return b.connectAny(ctx, login) })),
 		variables: variables, groups: b.cfg.GroupBase,
 	})
 	if errors.Is(err, errNoEntry) {
@@ -340,7 +340,7 @@ func (b *Backend) evaluate(ctx context.Context, u *user, query check, what, name
 		granted, err = false, nil // the user's password has changed since login
 	}
 	if err != nil {
-		return false, b.failed(late(ctx, err))
+		return false, b.failed(contextError(ctx, err))
 	}
 	level := slog.LevelDebug
 	if b.cfg.Verbose {
@@ -350,10 +350,10 @@ func (b *Backend) evaluate(ctx context.Context, u *user, query check, what, name
 	return granted, nil
 }
 
-// visitor connects to the directory on the first search, and does not retry.
-type visitor func() (*goldap.Conn, error)
+// lazyConn connects to the directory on the first search, and does not retry.
+type lazyConn func() (*goldap.Conn, error)
 
-func (reach visitor) Search(r *goldap.SearchRequest) (*goldap.SearchResult, error) {
+func (reach lazyConn) Search(r *goldap.SearchRequest) (*goldap.SearchResult, error) {
 	conn, err := reach()
 	if err != nil {
 		return nil, err

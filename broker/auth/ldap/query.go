@@ -16,8 +16,8 @@ type searcher interface {
 	Search(*goldap.SearchRequest) (*goldap.SearchResult, error)
 }
 
-// question is the context in which a query is evaluated.
-type question struct {
+// queryContext is the context in which a query is evaluated.
+type queryContext struct {
 	searcher
 	variables map[string]string
 	groups    string // search base for nested groups
@@ -25,10 +25,10 @@ type question struct {
 
 // check is a boolean query. An error is neither true nor false, so a failed query never grants access, however it is
 // nested.
-type check func(*question) (bool, error)
+type check func(*queryContext) (bool, error)
 
 // text is a string query. It may return several values for a multi-valued attribute.
-type text func(*question) ([]string, error)
+type text func(*queryContext) ([]string, error)
 
 type tagQuery struct {
 	name  string
@@ -36,8 +36,8 @@ type tagQuery struct {
 }
 
 const (
-	anyEntry   = "(objectClass=*)" // a filter that every entry matches
-	groupsMost = 1000              // limit on a user's nested groups
+	anyEntry        = "(objectClass=*)" // a filter that every entry matches
+	maxNestedGroups = 1000              // limit on a user's nested groups
 )
 
 // errNoEntry is an error and not a false result, because directories also report unreadable entries as missing. A "not"
@@ -105,12 +105,12 @@ func toCheck(t any) (check, error) {
 	switch {
 	case kind == "constant" && len(args) == 1 && (args[0] == atom("true") || args[0] == atom("false")):
 		granted := args[0] == atom("true")
-		return func(*question) (bool, error) { return granted, nil }, nil
+		return func(*queryContext) (bool, error) { return granted, nil }, nil
 	case kind == "for" && len(args) == 1:
 		return toBranches(args[0])
 	case kind == "not" && len(args) == 1:
 		inner, err := toCheck(args[0])
-		return func(q *question) (bool, error) {
+		return func(q *queryContext) (bool, error) {
 			granted, err := inner(q)
 			return !granted && err == nil, err
 		}, err
@@ -123,10 +123,10 @@ func toCheck(t any) (check, error) {
 		}
 		a, errA := toText(args[0], fill)
 		b, errB := toText(args[1], fillSecond)
-		return func(q *question) (bool, error) {
+		return func(q *queryContext) (bool, error) {
 			x, errX := a(q)
 			y, errY := b(q)
-			if err := graver(errX, errY); err != nil {
+			if err := worseError(errX, errY); err != nil {
 				return false, err
 			}
 			return compare(x, y)
@@ -146,11 +146,11 @@ func toCheck(t any) (check, error) {
 	scope, known := scopes[terms[2]]
 	switch {
 	case kind == "exists" && len(args) == 1:
-		return func(q *question) (bool, error) { return q.has(dn, anyEntry) }, nil
+		return func(q *queryContext) (bool, error) { return q.has(dn, anyEntry) }, nil
 	case kind == "in_group" && len(args) <= 2:
-		return func(q *question) (bool, error) { return q.has(dn, equality(member, q.variables["user_dn"])) }, nil
+		return func(q *queryContext) (bool, error) { return q.has(dn, equality(member, q.variables["user_dn"])) }, nil
 	case kind == "in_group_nested" && known:
-		return func(q *question) (bool, error) { return q.inNested(dn, member, scope) }, nil
+		return func(q *queryContext) (bool, error) { return q.inNested(dn, member, scope) }, nil
 	}
 	return nil, unknown
 }
@@ -185,7 +185,7 @@ func toBranches(t any) (check, error) {
 	if !ok {
 		return nil, fmt.Errorf("%v is not a list of {Variable, Value, Query} tuples", t)
 	}
-	return func(q *question) (bool, error) {
+	return func(q *queryContext) (bool, error) {
 		for _, b := range branches {
 			value, known := q.variables[b.variable]
 			if !known {
@@ -212,21 +212,21 @@ func toAll(t any, decisive bool) (check, error) {
 			return nil, err
 		}
 	}
-	return func(q *question) (bool, error) {
+	return func(q *queryContext) (bool, error) {
 		var failed error
 		for _, query := range queries {
 			granted, err := query(q)
 			if err == nil && granted == decisive {
 				return decisive, nil
 			}
-			failed = graver(failed, err)
+			failed = worseError(failed, err)
 		}
 		return !decisive && failed == nil, failed
 	}, nil
 }
 
-// graver returns the more serious error: a, unless it is nil or errNoEntry and b is an error.
-func graver(a, b error) error {
+// worseError returns the more serious error: a, unless it is nil or errNoEntry and b is an error.
+func worseError(a, b error) error {
 	if a == nil || (b != nil && errors.Is(a, errNoEntry)) {
 		return b
 	}
@@ -236,7 +236,7 @@ func graver(a, b error) error {
 // toText reads a query for a string, whose variables are replaced by substitute.
 func toText(t any, substitute func(string, map[string]string) string) (text, error) {
 	if s, ok := t.(str); ok {
-		return func(q *question) ([]string, error) { return []string{substitute(string(s), q.variables)}, nil }, nil
+		return func(q *queryContext) ([]string, error) { return []string{substitute(string(s), q.variables)}, nil }, nil
 	}
 	of, _ := t.(tuple)
 	words := make([]string, len(of))
@@ -247,7 +247,7 @@ func toText(t any, substitute func(string, map[string]string) string) (text, err
 	case len(of) == 2 && of[0] == atom("string"):
 		return toText(of[1], substitute)
 	case len(of) == 3 && of[0] == atom("attribute"):
-		return func(q *question) ([]string, error) { return q.attribute(words[1], words[2]) }, nil
+		return func(q *queryContext) ([]string, error) { return q.attribute(words[1], words[2]) }, nil
 	}
 	return nil, fmt.Errorf("%v is not a string or attribute query", t)
 }
@@ -283,12 +283,12 @@ func match(texts, expressions []string) (bool, error) {
 }
 
 // has tells whether an entry matches a filter.
-func (q *question) has(dn, filter string) (bool, error) {
+func (q *queryContext) has(dn, filter string) (bool, error) {
 	found, err := searchFilter(q, fillDN(dn, q.variables), goldap.ScopeBaseObject, filter)
 	return len(found) > 0, err
 }
 
-func (q *question) attribute(dn, name string) ([]string, error) {
+func (q *queryContext) attribute(dn, name string) ([]string, error) {
 	found, err := searchFilter(q, fillDN(dn, q.variables), goldap.ScopeBaseObject, anyEntry, name)
 	if err != nil || len(found) == 0 {
 		return nil, err
@@ -297,7 +297,7 @@ func (q *question) attribute(dn, name string) ([]string, error) {
 }
 
 // inNested reports whether the user is a direct or indirect member of a group.
-func (q *question) inNested(group, member string, scope int) (bool, error) {
+func (q *queryContext) inNested(group, member string, scope int) (bool, error) {
 	wanted := canonical(fillDN(group, q.variables))
 	open, seen := []string{q.variables["user_dn"]}, make(map[string]bool)
 	for len(open) > 0 {
@@ -316,8 +316,8 @@ func (q *question) inNested(group, member string, scope int) (bool, error) {
 				open = append(open, g.DN)
 			}
 		}
-		if len(seen) > groupsMost {
-			return false, fmt.Errorf("the user belongs to more than %d LDAP groups", groupsMost)
+		if len(seen) > maxNestedGroups {
+			return false, fmt.Errorf("the user belongs to more than %d LDAP groups", maxNestedGroups)
 		}
 	}
 	return false, nil

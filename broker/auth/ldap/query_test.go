@@ -97,7 +97,7 @@ func TestB12QueryResultsMatchRabbitMQ(t *testing.T) {
 			t.Errorf("%s: %v", tt.query, err)
 			continue
 		}
-		got, err := query(&question{searcher: d, groups: "ou=g,dc=d", variables: map[string]string{
+		got, err := query(&queryContext{searcher: d, groups: "ou=g,dc=d", variables: map[string]string{
 			"username": "anna", "user_dn": anna, "vhost": "a,b", "permission": "read", "name": "amq.x"}})
 		said := fmt.Sprint(got)
 		if errors.Is(err, errNoEntry) {
@@ -144,7 +144,7 @@ func TestUserNamesAreEscaped(t *testing.T) {
 		{"${ad_user}", "anna", "${ad_user}"},
 		{"${username}", "cn=anna,dc=d", "cn=anna,dc=d"},
 	} {
-		if got := fillDN(tt.pattern, named(tt.user)); got != tt.want {
+		if got := fillDN(tt.pattern, userVariables(tt.user)); got != tt.want {
 			t.Errorf("%s of %s: %s, want %s", tt.pattern, tt.user, got, tt.want)
 		}
 	}
@@ -179,10 +179,10 @@ func FuzzQuery(f *testing.F) {
 				checks = append(checks, tag.query)
 			}
 		}
-		variables := named(user)
+		variables := userVariables(user)
 		variables["user_dn"], variables["permission"] = user, "write"
 		for _, query := range checks {
-			if granted, err := query(&question{searcher: &tree{}, variables: variables}); granted && err != nil {
+			if granted, err := query(&queryContext{searcher: &tree{}, variables: variables}); granted && err != nil {
 				t.Errorf("%q is granted with %v", s, err)
 			}
 		}

@@ -105,7 +105,7 @@ func (r *reader) term() (any, error) {
 		return atom(s), err
 	}
 	end := 0
-	for end < len(r.rest) && isOfAtom(r.rest[end]) {
+	for end < len(r.rest) && isAtomChar(r.rest[end]) {
 		end++
 	}
 	switch {
@@ -119,7 +119,7 @@ func (r *reader) term() (any, error) {
 	return atom(name), nil
 }
 
-func isOfAtom(c byte) bool {
+func isAtomChar(c byte) bool {
 	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' || c == '@'
 }
 
@@ -161,7 +161,7 @@ func (r *reader) quoted(quote byte) (string, error) {
 			return b.String(), nil
 		case c == '\\' && i+1 < len(r.rest):
 			i++
-			if c = r.rest[i]; isOfAtom(c) {
+			if c = r.rest[i]; isAtomChar(c) {
 				return "", fmt.Errorf(`unknown escape sequence \%c in a string`, c)
 			}
 		}

@@ -24,7 +24,7 @@ func ask(t *testing.T, text string, variables map[string]string) (granted bool, 
 		t.Fatal(err)
 	}
 	d := &tree{}
-	granted, err = query(&question{searcher: d, variables: variables})
+	granted, err = query(&queryContext{searcher: d, variables: variables})
 	if err != nil && !errors.Is(err, errNoEntry) && !errors.Is(err, errGone) {
 		t.Fatalf("%s with %q: %v", text, variables, err)
 	}

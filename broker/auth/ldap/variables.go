@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// named returns the variables for a user name. An Active Directory name, DOMAIN\user, also sets ad_domain and ad_user.
-func named(user string) map[string]string {
+// userVariables returns the variables for a user name. An Active Directory name, DOMAIN\user, also sets ad_domain and ad_user.
+func userVariables(user string) map[string]string {
 	v := map[string]string{"username": user}
 	if domain, name, two := strings.Cut(user, `\`); two && domain != "" && name != "" && !strings.Contains(name, `\`) {
 		v["ad_domain"], v["ad_user"] = domain, name

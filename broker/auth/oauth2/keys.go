@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	answerMax     = 1 << 20          // maximum response size from an identity provider
+	responseMax   = 1 << 20          // maximum response size from an identity provider
 	fetchTime     = 10 * time.Second // timeout for a whole fetch
 	fetchPause    = 10 * time.Second // average interval between fetches for unknown keys
 	fetchBurst    = 3                // fetches allowed in a burst
@@ -78,7 +78,7 @@ func (k *keys) find(ctx context.Context, id string) (any, error) {
 	if key, given := k.given[id]; given || (k.metadata == "" && k.url == "") {
 		return key, missing(key, id)
 	}
-	if key, fetched := k.look(id); key != nil && time.Since(fetched) < keysAge {
+	if key, fetched := k.cached(id); key != nil && time.Since(fetched) < keysAge {
 		return key, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, fetchTime)
@@ -89,7 +89,7 @@ func (k *keys) find(ctx context.Context, id string) (any, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	key, fetched := k.look(id) // another goroutine may have fetched it meanwhile
+	key, fetched := k.cached(id) // another goroutine may have fetched it meanwhile
 	if (key != nil && time.Since(fetched) < keysAge) || !k.mayFetch() {
 		return key, missing(key, id)
 	}
@@ -128,7 +128,7 @@ func (k *keys) mayFetch() bool {
 	return true
 }
 
-func (k *keys) look(id string) (any, time.Time) {
+func (k *keys) cached(id string) (any, time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.known[id], k.fetched
@@ -136,7 +136,7 @@ func (k *keys) look(id string) (any, time.Time) {
 
 // fetchedAt returns the time of the last fetch, or zero if there was none.
 func (k *keys) fetchedAt() time.Time {
-	_, at := k.look("")
+	_, at := k.cached("")
 	return at
 }
 
@@ -184,5 +184,5 @@ func getJSON(ctx context.Context, client *http.Client, url string, into any) err
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s: %s", url, resp.Status)
 	}
-	return json.NewDecoder(io.LimitReader(resp.Body, answerMax)).Decode(into)
+	return json.NewDecoder(io.LimitReader(resp.Body, responseMax)).Decode(into)
 }

@@ -113,9 +113,9 @@ func (c Config) Validate() error {
 var errNoID = errors.New("OAuth 2: the resource server ID is missing; set auth_oauth2.resource_server_id")
 
 const (
-	scopesMax  = 2048 // per token
-	latelyTime = 15 * time.Second
-	latelyMax  = 10_000 // cached tokens
+	scopesMax    = 2048 // per token
+	verifiedTime = 15 * time.Second
+	verifiedMax  = 10_000 // cached tokens
 	// clockSkew is how far the provider's clock may be ahead: a token is accepted this long before its nbf.
 	clockSkew = time.Minute
 )
@@ -125,11 +125,11 @@ var methods = []string{"HS256", "HS384", "HS512", "RS256", "RS384", "RS512", "PS
 
 // Backend authenticates and authorizes clients from the contents of a JWT.
 type Backend struct {
-	servers map[string]*server // by their IDs
-	open    []*server          // servers with AnyAudience
-	parser  *jwt.Parser
-	logger  *slog.Logger
-	lately  auth.Memory[[sha256.Size]byte, *token] // recently verified tokens
+	servers  map[string]*server // by their IDs
+	open     []*server          // servers with AnyAudience
+	parser   *jwt.Parser
+	logger   *slog.Logger
+	verified auth.Memory[[sha256.Size]byte, *token] // recently verified tokens
 }
 
 type server struct {
@@ -153,7 +153,7 @@ func New(cfg Config) (*Backend, error) {
 		servers: make(map[string]*server), logger: cmp.Or(cfg.Logger, slog.Default()),
 		parser: jwt.NewParser(jwt.WithValidMethods(methods), jwt.WithLeeway(clockSkew)),
 	}
-	b.lately.Max = latelyMax
+	b.verified.Max = verifiedMax
 	for _, s := range cfg.Servers {
 		if s.ScopePrefix == "" && !s.NoScopePrefix {
 			s.ScopePrefix = s.ID + "."
@@ -188,9 +188,9 @@ func (b *Backend) Authorize(ctx context.Context, c auth.Credentials) (auth.Accou
 	return b.Authenticate(ctx, c)
 }
 
-// meant selects a token's resource server as RabbitMQ does: the one in its audience, or else the only one with
+// serverFor selects a token's resource server as RabbitMQ does: the one in its audience, or else the only one with
 // AnyAudience.
-func (b *Backend) meant(claims jwt.MapClaims) (s *server, err error) {
+func (b *Backend) serverFor(claims jwt.MapClaims) (s *server, err error) {
 	for _, name := range words(claims["aud"]) {
 		named := b.servers[name]
 		if s != nil && named != nil && named != s {
@@ -215,12 +215,12 @@ func (b *Backend) meant(claims jwt.MapClaims) (s *server, err error) {
 // expensive, and reconnecting clients and the management UI present the same token repeatedly.
 func (b *Backend) token(ctx context.Context, text string) (*token, error) {
 	digest := sha256.Sum256([]byte(text))
-	if t, ok := b.lately.Find(digest); ok && t.keys.fetchedAt().Equal(t.keysOf) { // a later fetch may have revoked its key
+	if t, ok := b.verified.Find(digest); ok && t.keys.fetchedAt().Equal(t.keysFetched) { // a later fetch may have revoked its key
 		return t, nil
 	}
 	t, err := b.read(ctx, text)
 	if err == nil {
-		b.lately.Keep(digest, t, latelyTime, t.expires)
+		b.verified.Keep(digest, t, verifiedTime, t.expires)
 	}
 	return t, err
 }
@@ -229,18 +229,18 @@ func (b *Backend) token(ctx context.Context, text string) (*token, error) {
 func (b *Backend) read(ctx context.Context, text string) (*token, error) {
 	claims := jwt.MapClaims{}
 	var s *server
-	var keysOf time.Time
+	var keysFetched time.Time
 	_, err := b.parser.ParseWithClaims(text, claims, func(t *jwt.Token) (key any, err error) {
-		if s, err = b.meant(claims); err != nil { // the claims are not verified yet, so they only select the key
+		if s, err = b.serverFor(claims); err != nil { // the claims are not verified yet, so they only select the key
 			return nil, err
 		}
-		keysOf = s.signer.keys.fetchedAt()
+		keysFetched = s.signer.keys.fetchedAt()
 		return s.signer.key(ctx, t)
 	})
 	if err != nil {
 		return nil, err
 	}
-	t := &token{b: b, syntax: s.syntax, keys: s.signer.keys, keysOf: keysOf, user: s.username(claims)}
+	t := &token{b: b, syntax: s.syntax, keys: s.signer.keys, keysFetched: keysFetched, user: s.username(claims)}
 	end, err := claims.GetExpirationTime()
 	switch {
 	case err != nil:
@@ -302,21 +302,21 @@ func (s *server) username(claims jwt.MapClaims) string {
 	return "unknown"
 }
 
-// ofRequestingParty is the claim that holds the scopes in Keycloak's requesting party tokens.
-const ofRequestingParty = "authorization.permissions.scopes"
+// requestingPartyClaim is the claim that holds the scopes in Keycloak's requesting party tokens.
+const requestingPartyClaim = "authorization.permissions.scopes"
 
 // scopes collects the scopes from all claims that can hold them.
 func (s *server) scopes(claims jwt.MapClaims) []string {
 	scopes := words(claims["scope"])
-	for _, path := range append(strings.Fields(s.ScopesClaim), ofRequestingParty) {
-		scopes = append(scopes, s.inside(map[string]any(claims), strings.Split(path, "."))...)
+	for _, path := range append(strings.Fields(s.ScopesClaim), requestingPartyClaim) {
+		scopes = append(scopes, s.scopesAt(map[string]any(claims), strings.Split(path, "."))...)
 	}
 	return scopes
 }
 
-// inside returns the scopes at a claim path, descending into every item of a list. If the path ends at an object, that
+// scopesAt returns the scopes at a claim path, descending into every item of a list. If the path ends at an object, that
 // object maps resource server IDs to unprefixed scopes.
-func (s *server) inside(claim any, path []string) (scopes []string) {
+func (s *server) scopesAt(claim any, path []string) (scopes []string) {
 	switch claim := claim.(type) {
 	case []any:
 		if len(path) == 0 {
@@ -324,12 +324,12 @@ func (s *server) inside(claim any, path []string) (scopes []string) {
 		}
 		for _, item := range claim {
 			if next, ok := item.(map[string]any); ok {
-				scopes = append(scopes, s.inside(next, path)...)
+				scopes = append(scopes, s.scopesAt(next, path)...)
 			}
 		}
 	case map[string]any:
 		if len(path) > 0 {
-			return s.inside(claim[path[0]], path[1:])
+			return s.scopesAt(claim[path[0]], path[1:])
 		}
 		for _, scope := range words(claim[s.ID]) {
 			scopes = append(scopes, s.ID+"."+scope)
@@ -359,15 +359,15 @@ func words(claim any) (list []string) {
 
 // token holds the permissions of a verified token.
 type token struct {
-	b       *Backend
-	syntax  *syntax
-	keys    *keys     // the key set that verified it
-	keysOf  time.Time // when that key set was fetched
-	user    string
-	tags    []string
-	scopes  []scope
-	open    []string  // scopes that contain {vhost}, which is expanded on each check
-	expires time.Time // zero: never
+	b           *Backend
+	syntax      *syntax
+	keys        *keys     // the key set that verified it
+	keysFetched time.Time // when that key set was fetched
+	user        string
+	tags        []string
+	scopes      []scope
+	open        []string  // scopes that contain {vhost}, which is expanded on each check
+	expires     time.Time // zero: never
 }
 
 func (t *token) Tags() []string {

@@ -127,12 +127,12 @@ func TestB11TokenLogin(t *testing.T) {
 	for name, token := range map[string]string{
 		"no token":                      "secret",
 		"signed with another key":       p.sign(t, jwt.SigningMethodRS256, "rsa", newProvider(t).keys["rsa"], nil),
-		"signed with what is public":    p.sign(t, jwt.SigningMethodHS256, "rsa", public, nil),
+		"signed with the public key":    p.sign(t, jwt.SigningMethodHS256, "rsa", public, nil),
 		"not signed":                    p.sign(t, jwt.SigningMethodNone, "rsa", jwt.UnsafeAllowNoneSignatureType, nil),
 		"for somebody else":             p.sign(t, jwt.SigningMethodRS256, "rsa", p.keys["rsa"], jwt.MapClaims{"aud": "rabbitmq"}),
 		"expired":                       p.sign(t, jwt.SigningMethodRS256, "rsa", p.keys["rsa"], jwt.MapClaims{"exp": time.Now().Add(-time.Second).Unix()}),
-		"without an end":                p.sign(t, jwt.SigningMethodRS256, "rsa", p.keys["rsa"], jwt.MapClaims{"exp": nil}),
-		"of a key that nobody knows":    p.sign(t, jwt.SigningMethodRS256, "new", p.keys["rsa"], nil),
+		"without an expiry time":        p.sign(t, jwt.SigningMethodRS256, "rsa", p.keys["rsa"], jwt.MapClaims{"exp": nil}),
+		"signed with an unknown key":    p.sign(t, jwt.SigningMethodRS256, "new", p.keys["rsa"], nil),
 		"with more scopes than allowed": p.sign(t, jwt.SigningMethodRS256, "rsa", p.keys["rsa"], jwt.MapClaims{"scope": strings.Repeat("a ", scopesMax+1)}),
 	} {
 		if account, err := b.Authenticate(t.Context(), auth.Credentials{Password: token}); err == nil || strings.Contains(err.Error(), token) {
@@ -157,8 +157,8 @@ func TestB11ScopesGrantPermissions(t *testing.T) {
 	}{
 		{"its vhost", func() (bool, error) { return r.MayEnter("/") }, true},
 		{"another vhost", func() (bool, error) { return r.MayEnter("v") }, false},
-		{"read what fits", func() (bool, error) { return r.May(auth.Read, queue("/", "inbox")) }, true},
-		{"read what does not", func() (bool, error) { return r.May(auth.Read, queue("/", "main")) }, false},
+		{"read a matching resource", func() (bool, error) { return r.May(auth.Read, queue("/", "inbox")) }, true},
+		{"read a resource that does not match", func() (bool, error) { return r.May(auth.Read, queue("/", "main")) }, false},
 		{"write anything", func() (bool, error) { return r.May(auth.Write, queue("/", "main")) }, true},
 		{"configure by another server's scope", func() (bool, error) { return r.May(auth.Configure, queue("/", "q")) }, false},
 		{"a key that fits", func() (bool, error) { return r.MayRoute(auth.Write, exchange, "a.b") }, true},
@@ -246,10 +246,10 @@ func TestB11AliasesAndVariables(t *testing.T) {
 	}{
 		{"its own, in a vhost", auth.Read, "/", "a*-q", true},
 		{"its own, in another", auth.Read, "v*", "a*-q", true},
-		{"a name is no pattern", auth.Read, "/", "ab-q", false},
+		{"a name is not parsed as a pattern", auth.Read, "/", "ab-q", false},
 		{"a claim with a slash", auth.Write, "/", "x/y.q", true},
 		{"a claim of another team", auth.Write, "/", "x/z.q", false},
-		{"a claim that is not there is its name", auth.Configure, "/", "missing", true},
+		{"a missing claim expands to its name", auth.Configure, "/", "missing", true},
 	} {
 		if got, err := account.Rights.May(tt.access, auth.Resource{VHost: tt.vhost, Name: tt.queue}); got != tt.want || err != nil {
 			t.Errorf("%s: %v, %v", tt.name, got, err)
@@ -275,14 +275,14 @@ func TestB11EachResourceServerHasItsOwnProvider(t *testing.T) {
 		user   string
 	}{
 		{"for one name", here, jwt.MapClaims{"aud": "prod", "scope": "prod.tag:a d:tag:b"}, "a", "anna"},
-		{"of another provider than the name's", there, jwt.MapClaims{"aud": "prod", "scope": "prod.tag:a"}, "", ""},
+		{"signed by another server's provider", there, jwt.MapClaims{"aud": "prod", "scope": "prod.tag:a"}, "", ""},
 		{"for another name", there, jwt.MapClaims{"aud": []string{"x", "dev"}, "scope": "prod.tag:a d:tag:b", "email": "a@x"}, "b", "a@x"},
 		{"with scopes elsewhere", there, jwt.MapClaims{"aud": "dev", "scope": nil, "roles": []string{"d:tag:a"}, "of": []any{map[string]any{"it": "d:tag:b"}, map[string]any{"it": "d:tag:c"}}}, "a b c", "anna"},
 		{"with a requesting party's", here, jwt.MapClaims{"aud": "prod", "scope": nil, "authorization": map[string]any{"permissions": []any{map[string]any{"scopes": []string{"prod.tag:a"}}}}}, "a", "anna"},
 		{"for two names", here, jwt.MapClaims{"aud": "prod dev", "scope": "prod.tag:a"}, "", ""},
-		{"for nobody here", there, jwt.MapClaims{"aud": "x", "scope": "rest.tag:a"}, "a", "anna"},
-		{"for nobody", there, jwt.MapClaims{"aud": nil, "scope": "rest.tag:a"}, "a", "anna"},
-		{"for nobody, of another provider", here, jwt.MapClaims{"aud": nil, "scope": "rest.tag:a"}, "", ""},
+		{"unknown audience", there, jwt.MapClaims{"aud": "x", "scope": "rest.tag:a"}, "a", "anna"},
+		{"no audience", there, jwt.MapClaims{"aud": nil, "scope": "rest.tag:a"}, "a", "anna"},
+		{"no audience, wrong provider", here, jwt.MapClaims{"aud": nil, "scope": "rest.tag:a"}, "", ""},
 	} {
 		account, err := b.Authenticate(t.Context(), auth.Credentials{Password: tt.by.sign(t, jwt.SigningMethodES256, "ec", tt.by.keys["ec"], tt.claims)})
 		switch {
@@ -307,10 +307,10 @@ func TestB11TokenExpiryCanBeOptional(t *testing.T) {
 			continue
 		}
 		if ok, err := account.Rights.MayEnter("/"); !ok || err != nil || !account.Rights.(auth.Expiring).Expires().IsZero() {
-			t.Errorf("without an end: %v, %v", ok, err)
+			t.Errorf("without an expiry time: %v, %v", ok, err)
 		}
 		if _, err := backend(t, cfg).Authenticate(t.Context(), auth.Credentials{Password: p.sign(t, jwt.SigningMethodES256, "ec", p.keys["ec"], jwt.MapClaims{"exp": time.Now().Add(-time.Second).Unix()})}); err == nil {
-			t.Error("one that has ended counts")
+			t.Error("an expired token was accepted")
 		}
 	}
 }
@@ -340,7 +340,7 @@ func TestB11RichAuthorizationRequests(t *testing.T) {
 		want   bool
 	}{
 		{"at its location", auth.Read, "v", "inbox", true}, {"elsewhere", auth.Read, "v", "out", false}, {"of another cluster", auth.Read, "w", "inbox", false},
-		{"wherever there is no more to say", auth.Write, "any", "x", true}, {"without a cluster", auth.Configure, "v", "q", false}, {"what is two things", auth.Configure, "v", "a", false},
+		{"omitted parts match everything", auth.Write, "any", "x", true}, {"without a cluster", auth.Configure, "v", "q", false}, {"an ambiguous location", auth.Configure, "v", "a", false},
 	} {
 		if got, err := account.Rights.May(tt.access, auth.Resource{VHost: tt.vhost, Name: tt.queue}); got != tt.want || err != nil {
 			t.Errorf("%s: %v, %v", tt.name, got, err)
@@ -367,8 +367,8 @@ func TestB11RegularExpressionScopes(t *testing.T) {
 		queue  string
 		want   bool
 	}{
-		{"all of a name", auth.Read, "(x", "in12", true}, {"a part of one", auth.Read, "(x", "in12a", false}, {"a variable is no expression", auth.Read, "v1", "a.b", true},
-		{"nor matches as one", auth.Read, "v1", "axb", false}, {"what changes its meaning grants nothing", auth.Write, "v", "Q", false},
+		{"the whole name must match", auth.Read, "(x", "in12", true}, {"a part of one", auth.Read, "(x", "in12a", false}, {"a variable is not parsed as an expression", auth.Read, "v1", "a.b", true},
+		{"nor matches as one", auth.Read, "v1", "axb", false}, {"inline modifiers grant nothing", auth.Write, "v", "Q", false},
 		{"a vhost with a slash", auth.Read, "/", "in12", true}, {"a variable with one", auth.Configure, "prod/secret", "any", true}, {"which is no vhost and a name", auth.Configure, "prod", "secret", false},
 	} {
 		if got, err := account.Rights.May(tt.access, auth.Resource{VHost: tt.vhost, Name: tt.queue}); got != tt.want || err != nil {
@@ -409,7 +409,7 @@ func TestB11KeyFetchesAreRateLimited(t *testing.T) {
 		}
 		for range 100 {
 			if login("made up") == nil {
-				t.Error("a key that nobody knows is good")
+				t.Error("an unknown key was accepted")
 			}
 		}
 		if n := p.fetches.Load(); n != fetchBurst {
@@ -442,8 +442,8 @@ func TestB11VerifiedTokensAreCached(t *testing.T) {
 		b.servers["warren"].signer.Algorithms = nil // from now on, only cached tokens pass
 		check("at once", true, true)
 		time.Sleep(5 * time.Second)
-		check("after the end of one", true, false)
-		time.Sleep(latelyTime - 5*time.Second)
+		check("after one token expired", true, false)
+		time.Sleep(verifiedTime - 5*time.Second)
 		check("after a while", false, false)
 		b.servers["warren"].signer.Algorithms = methods
 		check("again", true, false)
@@ -478,7 +478,7 @@ func TestB19TokensAreRenewed(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		if ok, err := account.Rights.MayEnter("/"); ok || err == nil || len(account.Rights.Tags()) > 0 {
-			t.Errorf("after its end: %v, %v", ok, err)
+			t.Errorf("after expiry: %v, %v", ok, err)
 		}
 		if ok, err := renewed.MayEnter("/"); !ok || err != nil {
 			t.Errorf("renewed: %v, %v", ok, err)

@@ -26,7 +26,7 @@ type syntax struct {
 
 var (
 	wildcards   = &syntax{func(text string) (matcher, bool) { return parsePattern(text) }, url.QueryEscape}
-	expressions = &syntax{parseExpression, auth.QuoteExpression} // which also escapes the slash that would end a part
+	expressions = &syntax{parseExpression, auth.QuoteExpression} // quoting also escapes "/", the separator in scopes
 )
 
 // scope parses a scope without its prefix. Only configure, write and read scopes are valid.
@@ -82,11 +82,11 @@ func (e expression) match(subject string) bool { return e.Match(subject) }
 
 const expressionMax = 2048 // bytes
 
-// never lists the constructs that RabbitMQ forbids in a token's regular expressions, such as inline modifiers.
-var never = []string{"(?i", "(?I", "(?m", "(?M", "(?s", "(?S", "(?x", "(?X", "(?J", "(?U", "(?n", "(?-", "(?C", "(?#", "(*"}
+// forbiddenSyntax lists the constructs that RabbitMQ forbids in a token's regular expressions, such as inline modifiers.
+var forbiddenSyntax = []string{"(?i", "(?I", "(?m", "(?M", "(?s", "(?S", "(?x", "(?X", "(?J", "(?U", "(?n", "(?-", "(?C", "(?#", "(*"}
 
 func parseExpression(text string) (matcher, bool) {
-	if len(text) > expressionMax || slices.ContainsFunc(never, func(construct string) bool { return strings.Contains(text, construct) }) {
+	if len(text) > expressionMax || slices.ContainsFunc(forbiddenSyntax, func(construct string) bool { return strings.Contains(text, construct) }) {
 		return nil, false
 	}
 	p, err := pattern.Compile(`\A(?:` + text + `)\z`)

@@ -137,7 +137,7 @@ func (s *SignIn) Token(ctx context.Context, code, verifier, redirect string) (to
 		Problem string `json:"error"`
 		Reason  string `json:"error_description"`
 	}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, answerMax)).Decode(&answer); err != nil {
+	if err := json.NewDecoder(io.LimitReader(resp.Body, responseMax)).Decode(&answer); err != nil {
 		return "", 0, fmt.Errorf("invalid response from the identity provider (%s): %w", resp.Status, err)
 	}
 	if answer.Token == "" {

@@ -13,7 +13,7 @@ import (
 type permissions struct {
 	b        *Backend
 	user, ip string
-	clientID string   // of an MQTT client
+	clientID string   // MQTT only
 	own      []string // tags that the service assigned
 	tags     string   // all of the user's tags, as sent to the service
 }

@@ -119,8 +119,8 @@ func (b *Backend) query(ctx context.Context, address string, params url.Values) 
 	ctx, cancel := context.WithTimeout(ctx, b.cfg.Timeout)
 	defer cancel()
 	answer, err := b.exchange(ctx, address, params.Encode())
-	if told, is := errors.AsType[*url.Error](err); is {
-		err = told.Err // the URL in the error may contain a password
+	if urlErr, is := errors.AsType[*url.Error](err); is {
+		err = urlErr.Err // the URL in the error may contain a password
 	}
 	if err != nil {
 		return "", b.failed(address, err)
@@ -163,12 +163,12 @@ func (b *Backend) exchange(ctx context.Context, address, question string) ([]byt
 
 // failed logs a missing or invalid response and wraps err in ErrUnavailable.
 func (b *Backend) failed(address string, err error) error {
-	b.cfg.Logger.Error("HTTP auth backend request failed; access refused", "address", shown(address), "error", err)
+	b.cfg.Logger.Error("HTTP auth backend request failed; access refused", "address", redacted(address), "error", err)
 	return fmt.Errorf("%w: %w", auth.ErrUnavailable, err)
 }
 
-// shown returns a URL with its password redacted.
-func shown(address string) string {
+// redacted returns a URL with its password redacted.
+func redacted(address string) string {
 	u, err := url.Parse(address)
 	if err != nil {
 		return ""
@@ -178,6 +178,6 @@ func shown(address string) string {
 
 func (b *Backend) denied(address, user, reason string) {
 	if reason != "" {
-		b.cfg.Logger.Info("HTTP auth backend denied access", "address", shown(address), "user", user, "reason", reason)
+		b.cfg.Logger.Info("HTTP auth backend denied access", "address", redacted(address), "user", user, "reason", reason)
 	}
 }

@@ -93,7 +93,7 @@ func TestB12HTTPRequestParameters(t *testing.T) {
 			"/topic name=x&permission=write&resource=topic&routing_key=a.b&tags=management+monitoring&username=anna&variable_map.username=anna&variable_map.vhost=%2F&vhost=%2F",
 		} {
 			if !strings.Contains(strings.Join(s.asked, "\n")+"\n", method+" "+want+"\n") {
-				t.Errorf("it was not asked %s %s, but:\n%s", method, want, strings.Join(s.asked, "\n"))
+				t.Errorf("missing request %s %s; got:\n%s", method, want, strings.Join(s.asked, "\n"))
 			}
 		}
 	}
@@ -105,7 +105,7 @@ func TestB12HTTPLoginDenials(t *testing.T) {
 		unavailable  bool
 	}{
 		{"a refusal", "deny", false},
-		{"a refusal in other letters", "DENY", false},
+		{"a denial in different letter case", "DENY", false},
 		{"a refusal with its reason", "deny too late", false},
 		{"another word", "allowed", true},
 		{"nothing", "", true},
@@ -127,12 +127,12 @@ func TestB12HTTPLoginDenials(t *testing.T) {
 				if took := time.Since(start); took > defaultTimeout {
 					t.Errorf("it took %v", took)
 				}
-				told := s.log.String()
-				if strings.Contains(told, "request failed") != tt.unavailable {
-					t.Errorf("the log says %q", told)
+				urlErr := s.log.String()
+				if strings.Contains(urlErr, "request failed") != tt.unavailable {
+					t.Errorf("the log says %q", urlErr)
 				}
-				if secret := url.QueryEscape(anna.Password); strings.Contains(told+err.Error(), secret) || strings.Contains(told, anna.Password) {
-					t.Errorf("the password is in %q or %v", told, err)
+				if secret := url.QueryEscape(anna.Password); strings.Contains(urlErr+err.Error(), secret) || strings.Contains(urlErr, anna.Password) {
+					t.Errorf("the password is in %q or %v", urlErr, err)
 				}
 			})
 		})
@@ -147,7 +147,7 @@ func TestB12HTTPPermissionDenials(t *testing.T) {
 			t.Fatal(err)
 		}
 		ok, err := account.Rights.MayEnter("/")
-		if told, is := errors.AsType[*auth.Refusal](err); ok || is != disclose || (is && told.Text != "it is full") {
+		if urlErr, is := errors.AsType[*auth.Refusal](err); ok || is != disclose || (is && urlErr.Text != "it is full") {
 			t.Errorf("disclosed: %t: %v, %v", disclose, ok, err)
 		}
 		for range 2 { // failures are not cached

@@ -112,7 +112,7 @@ func TestB18BlockedConnectionsCanBeClosed(t *testing.T) {
 		go fill(c, 1, "short", 0, 1)
 		amqptest.Expect[*wire.ConnectionBlocked](c, 0)
 		if !l.Close(l.Connections("")[0].Name, "maintenance") || l.Close("nobody", "") {
-			t.Error("Close does not know who is there")
+			t.Error("Close misreported whether the connection exists")
 		}
 		c.ExpectClose(320, "CONNECTION_FORCED - maintenance")
 	})

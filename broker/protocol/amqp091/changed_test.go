@@ -70,6 +70,6 @@ func TestTopologyChangesAreReported(t *testing.T) {
 		}
 	}
 	if !slices.Equal(told, want) {
-		t.Errorf("told %q, want %q", told, want)
+		t.Errorf("reported %q, want %q", told, want)
 	}
 }

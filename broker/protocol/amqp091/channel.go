@@ -21,7 +21,7 @@ type channel struct {
 	blameless  bool // the error that closes the channel is no failure of the application
 	content    content
 	lastQueue  string // declared last; an empty queue name refers to it
-	confirmTag uint64 // of the last publish in confirm mode
+	confirmTag uint64 // tag of the last publish in confirm mode
 	tx         *transaction
 
 	// Used only by the writer.
@@ -39,7 +39,7 @@ type channel struct {
 	timedOutCount int
 	outcomes      outcomes
 	subscriptions map[*subscription]struct{} // not released yet
-	cancelled     []*subscription            // those that the broker has ended since the last basic.consume
+	cancelled     []*subscription            // canceled by the broker since the last basic.consume
 	failure       error                      // why a queue's leader ended a consumer, if the channel must be closed for it
 }
 

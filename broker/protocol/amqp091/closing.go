@@ -8,11 +8,10 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// A client that has received close-ok expects everything it sent to have taken effect, as with RabbitMQ:
-// a script may publish without confirms, close, and read the message over another connection. So close-ok
-// waits for the channel's publishes and settlements, for CallTimeout at most. What takes longer, because
-// a queue has no leader or is full, is not dropped: this node keeps trying to commit it. If the broker
-// closes the connection meanwhile, which ends ctx, close-ok is not sent.
+// A client that has received close-ok expects everything it sent to have taken effect, as with RabbitMQ: a script may
+// publish without confirms, close, and read the message over another connection. So close-ok waits up to CallTimeout
+// for the channel's publishes and settlements. If they take longer, because a queue has no leader or is full, this node
+// keeps trying to commit them. If the broker closes the connection meanwhile, which ends ctx, close-ok is not sent.
 
 // close runs the client's channel.close. The wait for close-ok has its own goroutine, so that the
 // connection's other channels continue.

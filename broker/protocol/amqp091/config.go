@@ -23,7 +23,7 @@ type Config struct {
 	FrameMax        uint32        // default 131072
 	InitialFrameMax uint32        // before connection.tune: 8192
 	Heartbeat       time.Duration // proposed to clients: 60 s; negative: none
-	Prefetch        int           // of a channel whose client has not set one; 0: no limit
+	Prefetch        int           // default for channels without basic.qos; 0: no limit
 
 	CloseTimeout    time.Duration // how long to wait for connection.close-ok; default 30 s
 	ShutdownTimeout time.Duration // the same when the node stops: 5 s

@@ -29,7 +29,7 @@ type conn struct {
 	channels    map[uint16]*channel
 	closeOks    pendingCloseOks
 	settling    []*subscription   // have settlements that are not passed on yet
-	earlier     []settlement      // those from before the client changed the outcome
+	earlier     []settlement      // settlements from before the client changed the outcome
 	publication *core.Publication // scratch; nil until the first publish
 	grants      []grant           // scratch
 	spareBody   []byte            // scratch for messages of several frames

@@ -33,8 +33,8 @@ func expectDeliveries(t *testing.T, c *amqptest.Client, channel uint16, from, to
 	return tag
 }
 
-// nothing checks that no delivery is in flight.
-func nothing(c *amqptest.Client, channel uint16, queue string) { c.Counts(channel, queue) }
+// expectNoDelivery checks that no delivery is in flight.
+func expectNoDelivery(c *amqptest.Client, channel uint16, queue string) { c.Counts(channel, queue) }
 
 // A consumer gets at most its prefetch count, and each acknowledgement allows one more delivery (compatibility rows
 // H14, H15).
@@ -46,13 +46,13 @@ func TestH14Prefetch(t *testing.T) {
 	amqptest.Expect[*wire.BasicQosOk](c, 1)
 	c.Consume(1, &wire.BasicConsume{Queue: "q"})
 	tag := expectDeliveries(t, c, 1, 0, 3, false)
-	nothing(c, 1, "q")
+	expectNoDelivery(c, 1, "q")
 	c.Send(1, &wire.BasicAck{DeliveryTag: tag - 1})
 	expectDeliveries(t, c, 1, 3, 4, false)
-	nothing(c, 1, "q")
+	expectNoDelivery(c, 1, "q")
 	c.Send(1, &wire.BasicAck{Multiple: true}) // tag 0 acknowledges everything (compatibility row H17)
 	expectDeliveries(t, c, 1, 4, 7, false)
-	nothing(c, 1, "q")
+	expectNoDelivery(c, 1, "q")
 	if held := b.Held("/", "q"); held != 3 {
 		t.Errorf("%d held, want 3", held)
 	}
@@ -116,11 +116,11 @@ func TestQ3GlobalPrefetchOfOneConsumer(t *testing.T) {
 	amqptest.Expect[*wire.BasicQosOk](c, 1)
 	c.Consume(1, &wire.BasicConsume{Queue: "q"})
 	expectDeliveries(t, c, 1, 0, 5, false)
-	nothing(c, 1, "q")
+	expectNoDelivery(c, 1, "q")
 	c.Send(1, &wire.BasicQos{PrefetchCount: 8, Global: true})
 	amqptest.Expect[*wire.BasicQosOk](c, 1)
 	tag := expectDeliveries(t, c, 1, 5, 8, false)
-	nothing(c, 1, "q")
+	expectNoDelivery(c, 1, "q")
 	c.Send(1, &wire.BasicQos{Global: true}, &wire.BasicAck{DeliveryTag: tag, Multiple: true})
 	amqptest.Expect[*wire.BasicQosOk](c, 1)
 	expectDeliveries(t, c, 1, 8, 50, false)
@@ -374,7 +374,7 @@ func TestC2CancelWhilePaused(t *testing.T) {
 	c.Send(1, &wire.ChannelFlow{Active: false})
 	amqptest.Expect[*wire.ChannelFlowOk](c, 1)
 	fill(c, 1, "q", 0, 5)
-	nothing(c, 1, "q")
+	expectNoDelivery(c, 1, "q")
 	c.Send(1, &wire.BasicCancel{ConsumerTag: tag})
 	amqptest.Expect[*wire.BasicCancelOk](c, 1)
 	if ready, _ := c.Counts(1, "q"); ready != 5 || b.Held("/", "q") != 0 {

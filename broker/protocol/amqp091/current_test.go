@@ -57,7 +57,7 @@ func TestLaggingNodeCatchesUpBeforeRejecting(t *testing.T) {
 	c.Send(1, &wire.QueueDelete{Queue: "deleted"})
 	amqptest.Expect[*wire.QueueDeleteOk](c, 1)
 	if b.Queue("/", "deleted") != nil {
-		t.Error("a queue that the node had not heard of outlives its deletion")
+		t.Error("a lagging node did not delete the queue")
 	}
 }
 
@@ -71,6 +71,6 @@ func TestDeclareRecreatesAQueueDeletedElsewhere(t *testing.T) {
 	}
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
 	if b.Queue("/", "q") == nil {
-		t.Error("declared, and not there")
+		t.Error("the declared queue does not exist")
 	}
 }

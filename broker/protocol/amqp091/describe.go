@@ -5,7 +5,7 @@ import "github.com/warrenmq/warren/broker/core"
 // mode is how the client has set up a channel.
 type mode struct {
 	confirms, transactional bool
-	prefetch                int // of new consumers; 0: no limit
+	prefetch                int // applies to new consumers; 0: no limit
 	txPublishes, txAcks     int // in the open transaction
 }
 

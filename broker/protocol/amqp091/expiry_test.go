@@ -12,23 +12,23 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// passing is a backend that grants all permissions for one minute.
-type passing struct{ until time.Time }
+// expiringBackend is a backend that grants all permissions for one minute.
+type expiringBackend struct{ until time.Time }
 
-func (passing) Name() string { return "passing" }
-func (passing) Authenticate(_ context.Context, c auth.Credentials) (auth.Account, error) {
-	return auth.Account{User: c.User, Rights: passing{time.Now().Add(time.Minute)}}, nil
+func (expiringBackend) Name() string { return "passing" }
+func (expiringBackend) Authenticate(_ context.Context, c auth.Credentials) (auth.Account, error) {
+	return auth.Account{User: c.User, Rights: expiringBackend{time.Now().Add(time.Minute)}}, nil
 }
-func (p passing) Authorize(ctx context.Context, c auth.Credentials) (auth.Account, error) {
+func (p expiringBackend) Authorize(ctx context.Context, c auth.Credentials) (auth.Account, error) {
 	return p.Authenticate(ctx, c)
 }
-func (passing) Tags() []string                                            { return nil }
-func (passing) MayEnter(string) (bool, error)                             { return true, nil }
-func (passing) May(auth.Access, auth.Resource) (bool, error)              { return true, nil }
-func (passing) MayRoute(auth.Access, auth.Resource, string) (bool, error) { return true, nil }
-func (p passing) Expires() time.Time                                      { return p.until }
-func (passing) Renew(context.Context, string) (auth.Rights, error) {
-	return passing{time.Now().Add(time.Minute)}, nil
+func (expiringBackend) Tags() []string                                            { return nil }
+func (expiringBackend) MayEnter(string) (bool, error)                             { return true, nil }
+func (expiringBackend) May(auth.Access, auth.Resource) (bool, error)              { return true, nil }
+func (expiringBackend) MayRoute(auth.Access, auth.Resource, string) (bool, error) { return true, nil }
+func (p expiringBackend) Expires() time.Time                                      { return p.until }
+func (expiringBackend) Renew(context.Context, string) (auth.Rights, error) {
+	return expiringBackend{time.Now().Add(time.Minute)}, nil
 }
 
 // A connection is closed when its credentials expire, unless the client renews them (compatibility rows B11, B19).
@@ -45,6 +45,6 @@ func TestB11ExpiredCredentialsCloseTheConnection(t *testing.T) {
 			t.Errorf("closed after %v", passed)
 		}
 	}, func(c *amqptest.Config) {
-		c.Authenticator = auth.New(auth.Config{Backends: []auth.Step{{Authenticates: passing{}}}, VHost: func(string) bool { return true }})
+		c.Authenticator = auth.New(auth.Config{Backends: []auth.Step{{Authenticates: expiringBackend{}}}, VHost: func(string) bool { return true }})
 	})
 }

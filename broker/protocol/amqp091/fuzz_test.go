@@ -100,7 +100,7 @@ func FuzzConnection(f *testing.F) {
 			t.Errorf("%d connections are left", n)
 		}
 		if held := b.Held("/", "full"); held != 0 {
-			t.Errorf("%d deliveries are left with nobody", held)
+			t.Errorf("%d deliveries were not requeued", held)
 		}
 	})
 }

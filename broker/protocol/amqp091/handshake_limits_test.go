@@ -209,8 +209,8 @@ func TestB23ProxyProtocol(t *testing.T) {
 			c.Login(amqptest.DefaultStartOk())
 			c.OpenVHost("/")
 		}
-		for _, stranger := range []string{"PROXY TCP4 192.0.2.1 10.0.0.9 1234 5672\r\n", "PROXY UNKNOWN\r\n", version2 + "\xc0\x00\x02\x01\x0a\x00\x00\x09\x04\xd2\x16\x28"} {
-			c := behind(stranger)
+		for _, remote := range []string{"PROXY TCP4 192.0.2.1 10.0.0.9 1234 5672\r\n", "PROXY UNKNOWN\r\n", version2 + "\xc0\x00\x02\x01\x0a\x00\x00\x09\x04\xd2\x16\x28"} {
+			c := behind(remote)
 			c.Write([]byte(wire.ProtocolHeader))
 			amqptest.Expect[*wire.ConnectionStart](c, 0)
 			c.Send(0, amqptest.DefaultStartOk())

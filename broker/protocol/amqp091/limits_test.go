@@ -91,7 +91,7 @@ func TestH3ConsumerLimitAndDefaultPrefetch(t *testing.T) {
 	fill(c, 1, "q", 0, 10)
 	c.Consume(1, &wire.BasicConsume{Queue: "q"})
 	expectDeliveries(t, c, 1, 0, 3, false)
-	nothing(c, 1, "q")
+	expectNoDelivery(c, 1, "q")
 	if held := b.Held("/", "q"); held != 3 {
 		t.Errorf("%d held, want the default prefetch", held)
 	}
@@ -129,7 +129,7 @@ func TestG15PublisherThatNeverWaits(t *testing.T) {
 		}()
 		synctest.Wait()
 		if n := written.Load(); n > 256<<10 {
-			t.Errorf("%d bytes are taken from a publisher whose messages have no place", n)
+			t.Errorf("%d bytes were read from a blocked publisher", n)
 		}
 		c.Conn.Close()
 	})

@@ -126,7 +126,7 @@ func (r *randomClient) take() {
 		case !d.redelivered:
 			r.next[d.queue]++
 		case i < 0:
-			r.t.Fatalf("%s: %d comes again without being requeued", d.queue, d.n)
+			r.t.Fatalf("%s: %d was redelivered without being requeued", d.queue, d.n)
 		default:
 			r.requeued[d.queue] = slices.Delete(r.requeued[d.queue], i, i+1)
 		}

@@ -17,7 +17,7 @@ type outbox struct {
 	mu            sync.Mutex
 	items         []item
 	confirming    []*channel // channels with confirms to send
-	responseBytes int        // of frames in items, and of those being written
+	responseBytes int        // size of the frames in items or being written
 	idle          bool       // the writer waits
 	full          bool       // the reader waits
 	ended         bool       // no more output is accepted

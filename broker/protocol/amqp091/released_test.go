@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// farAway delays each Release as long as possible: until the caller waits for it.
-type farAway struct{ core.Queues }
+// lateRelease delays each Release as long as possible: until the caller waits for it.
+type lateRelease struct{ core.Queues }
 
 type farSubscription struct {
 	core.Subscription
@@ -21,7 +21,7 @@ type farSubscription struct {
 	release func()
 }
 
-func (f farAway) Subscribe(ctx context.Context, q queue.ID, c leader.Consumer, sink core.Deliveries) (core.Subscription, error) {
+func (f lateRelease) Subscribe(ctx context.Context, q queue.ID, c leader.Consumer, sink core.Deliveries) (core.Subscription, error) {
 	sub, err := f.Queues.Subscribe(ctx, q, c, sink)
 	return &farSubscription{Subscription: sub}, err
 }
@@ -57,7 +57,7 @@ func TestC3ConsumersAreRemovedBeforeCloseOk(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, address := start(t, func(cfg *amqptest.Config) { cfg.Queues = farAway{cfg.Queues} })
+			_, address := start(t, func(cfg *amqptest.Config) { cfg.Queues = lateRelease{cfg.Queues} })
 			consumer, publisher := amqptest.Open(t, address), amqptest.Open(t, address)
 			consumer.Channel(1)
 			publisher.Channel(1)

@@ -97,7 +97,7 @@ func TestH8Offsets(t *testing.T) {
 		if second := seen[1]["x-stream-offset"]; !ok || second != first+1 || seen[1]["a"] != "b" {
 			t.Errorf("headers are %v", seen)
 		}
-		nothing(c, 1, "s")
+		expectNoDelivery(c, 1, "s")
 	}
 	if held := b.Held("/", "s"); held != 0 {
 		t.Errorf("%d held", held)
@@ -116,14 +116,14 @@ func TestC2StreamsAndFlow(t *testing.T) {
 	prefetch(c, 1, true)
 	c.Send(1, &wire.ChannelFlow{Active: false}, &wire.BasicAck{DeliveryTag: tag, Multiple: true})
 	amqptest.Expect[*wire.ChannelFlowOk](c, 1)
-	nothing(c, 1, "s")
+	expectNoDelivery(c, 1, "s")
 	fill(c, 1, "s", 3, 6)
-	nothing(c, 1, "s")
+	expectNoDelivery(c, 1, "s")
 	c.Send(1, &wire.ChannelFlow{Active: true})
 	amqptest.Expect[*wire.ChannelFlowOk](c, 1)
 	tag = expectDeliveries(t, c, 1, 2, 4, false)
-	nothing(c, 1, "s")
+	expectNoDelivery(c, 1, "s")
 	c.Send(1, &wire.BasicReject{DeliveryTag: tag})
 	expectDeliveries(t, c, 1, 4, 5, false)
-	nothing(c, 1, "s")
+	expectNoDelivery(c, 1, "s")
 }

@@ -100,7 +100,7 @@ func TestB22TLS(t *testing.T) {
 
 // verify_peer accepts a valid certificate or none. fail_if_no_peer_cert requires a valid one (compatibility row B22).
 func TestB22ClientCertificates(t *testing.T) {
-	ca, stranger := tlstest.NewCA(t), tlstest.NewCA(t)
+	ca, untrusted := tlstest.NewCA(t), tlstest.NewCA(t)
 	pair := func(ca *tlstest.CA) []tls.Certificate {
 		return []tls.Certificate{ca.Sign(t, "client")}
 	}
@@ -112,7 +112,7 @@ func TestB22ClientCertificates(t *testing.T) {
 	}{
 		{"verify, none", tlsfiles.VerifyClientCerts, nil, true},
 		{"verify, good", tlsfiles.VerifyClientCerts, pair(ca), true},
-		{"verify, a stranger's", tlsfiles.VerifyClientCerts, pair(stranger), false},
+		{"verify, untrusted CA", tlsfiles.VerifyClientCerts, pair(untrusted), false},
 		{"require, none", tlsfiles.RequireClientCerts, nil, false},
 		{"require, good", tlsfiles.RequireClientCerts, pair(ca), true},
 	}

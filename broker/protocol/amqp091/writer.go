@@ -32,7 +32,7 @@ type writer struct {
 	buf       []byte
 	responses int             // bytes of frames in buf or written since the last take
 	consumers []*consumer     // consumers with deliveries in buf
-	fresh     []freshDelivery // those in buf without the redelivered flag
+	fresh     []freshDelivery // deliveries in buf without the redelivered flag
 	wrote     bool            // since the last tick
 }
 

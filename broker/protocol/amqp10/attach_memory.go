@@ -8,8 +8,8 @@ const (
 	smallAttachBytes     = 2 << 10
 	maxExcessAttachBytes = 8 << 20
 
-	elementBytes    = 64 // of a decoded element of a list, map or array, at most
-	expressionBytes = 32 // of a compiled filter expression, for each byte of its text
+	elementBytes    = 64 // maximum memory per decoded list, map or array element
+	expressionBytes = 32 // memory of a compiled filter expression per byte of its text
 )
 
 // attachBytes estimates the memory that a link needs for the attach that was decoded last.

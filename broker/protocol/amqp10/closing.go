@@ -10,9 +10,9 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// A client that has received the response to its end or close expects everything it sent to have taken effect. So
-// the response waits for the publishes and settlements of the sessions, for CallTimeout at most. What takes longer is
-// not dropped: this node keeps trying to commit it.
+// A client that has received the response to its end or close expects everything it sent to have taken effect. So the
+// response waits up to CallTimeout for the sessions' publishes and settlements. If they take longer, this node keeps
+// trying to commit them.
 
 // lastFramesTimeout is how long a client has to read the last frames when the server ends the connection.
 const lastFramesTimeout = 5 * time.Second

@@ -16,7 +16,7 @@ import (
 type commitQueue struct {
 	waiting []coordinatorRequest // bounded by the coordinators' link credit
 	running *core.BackgroundCommit
-	current coordinatorRequest // of the running commit
+	current coordinatorRequest // the request being committed
 	delayed []*publisher       // hold a message until the running commit ends
 	overdue bool               // a wait for the running commit has timed out, and is not repeated
 }

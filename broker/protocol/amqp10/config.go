@@ -23,11 +23,11 @@ type Config struct {
 	FrameMax        uint32        // default 131072
 	InitialFrameMax uint32        // before open: 8192
 	Heartbeat       time.Duration // half of it is announced as the idle timeout: 60 s; negative: none
-	MaxSessions     int           // of one connection: 64
-	MaxLinks        int           // of one session: 256
-	LinkCredit      uint32        // of a publishing link: 1024
+	MaxSessions     int           // per connection; default 64
+	MaxLinks        int           // per session; default 256
+	LinkCredit      uint32        // per publishing link; default 1024
 	ForbidAddressV1 bool
-	MaxQueues       uint64 // of the cluster, as in topology.Limits; 0: no limit
+	MaxQueues       uint64 // cluster-wide, as in topology.Limits; 0: no limit
 
 	// ClaimContainer reserves a container ID in the cluster until release is called. If it is nil,
 	// sole-connection-for-container is not offered.

@@ -22,7 +22,7 @@ type conn struct {
 	nc       *listener.Conn
 	client   *core.Client
 	open     *wire10.Open // the client's
-	frameMax uint32       // of the frames that the server sends
+	frameMax uint32       // size limit for outgoing frames
 	cancel   context.CancelCauseFunc
 
 	// Used only by the reader.
@@ -41,7 +41,7 @@ type conn struct {
 	// Used by any goroutine.
 	writer      socket.Writer[output]
 	encoder     encoder
-	congested   atomic.Bool   // so many bytes are held that session windows are not renewed
+	congested   atomic.Bool   // too many bytes are held, so session windows are not renewed
 	interrupted chan struct{} // signaled by Interrupt, for a reader that waits for its backlog
 
 	mu       sync.Mutex

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// scope is what an error ends.
+// scope identifies the endpoint that an error closes.
 type scope uint8
 
 const (

@@ -9,7 +9,7 @@ import (
 
 const (
 	minReadBuffer = 2 << 10  // for a new or idle connection
-	maxReadAhead  = 64 << 10 // of a busy one; a larger frame gets more
+	maxReadAhead  = 64 << 10 // for a busy connection; exceeded only to fit a larger frame
 	quietReads    = 16       // small reads in a row before the buffer is halved
 )
 

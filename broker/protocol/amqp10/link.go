@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// link is what all links have in common. An opener adds the behavior.
+// link holds the state common to all links. An opener adds the behavior.
 type link struct {
 	s      *session
 	name   string

@@ -14,7 +14,7 @@ import (
 // postponed is a client's frame that waits for held messages. Only the reader uses it.
 type postponed struct {
 	channel  uint16
-	handle   wire10.Optional[uint32] // of a detach
+	handle   wire10.Optional[uint32] // set for a detach
 	links    []*link
 	held     int // presettled messages at the last check
 	deadline time.Time

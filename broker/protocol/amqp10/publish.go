@@ -25,7 +25,7 @@ type publisher struct {
 	presettled int          // how many of the held messages are presettled
 
 	watching bool     // the link is detached when its target queue is deleted
-	queueID  queue.ID // of that queue
+	queueID  queue.ID // that queue's ID
 
 	// The last address on an anonymous relay, because consecutive messages often have the same one.
 	lastTo     string

@@ -25,7 +25,7 @@ type rig struct {
 	// These may be changed until the first client connects.
 	cfg     amqp10.Config
 	coreCfg core.Config
-	tls     *tls.ConnectionState // that every connection appears to have
+	tls     *tls.ConnectionState // reported for every connection
 
 	network *memconn.Network
 	broker  *core.Broker

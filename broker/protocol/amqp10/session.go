@@ -27,11 +27,11 @@ type session struct {
 
 	// Used only by the reader.
 	stopped      bool                // its links have ended, and frames other than end are discarded
-	released     []core.Subscription // that its end waits for
+	released     []core.Subscription // awaited when the session ends
 	transactions transactions
 	commits      commitQueue
 	settling     settleScratch
-	excessBytes  int // of its links
+	excessBytes  int // sum over its links
 
 	mu    sync.Mutex
 	links map[uint32]*link // by handle, until both sides have detached; changed only by the reader

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// sourcePlan is what the source of a client's attach resolves to.
+// sourcePlan is the resolved source of a client's attach.
 type sourcePlan struct {
 	link    *link
 	answer  *wire10.Source      // in the answering attach

@@ -69,7 +69,7 @@ func (c *conn) awaitPublishes() {
 	if c.core.HasEffectsPending() {
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
-		c.client.AwaitClosed(ctx, nil, c.core) // which logs a timeout
+		c.client.AwaitClosed(ctx, nil, c.core) // logs a timeout itself
 	}
 }
 

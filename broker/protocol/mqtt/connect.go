@@ -16,13 +16,13 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// clientSettings are what a connection keeps of its CONNECT packet.
+// clientSettings holds the options from a CONNECT packet.
 type clientSettings struct {
 	cleanStart bool
 	bridge     bool
 	assignedID bool   // the server chose the client ID
 	tokenAuth  bool   // the client named tokenMethod, so it may send AUTH
-	expiry     uint32 // of the session, in seconds
+	expiry     uint32 // session expiry interval, in seconds
 	window     int    // how many QoS 1 and 2 messages it may have in flight from the server
 	willTopic  string
 

@@ -17,7 +17,7 @@ import (
 var (
 	// errDisconnected ends a connection whose client has sent DISCONNECT.
 	errDisconnected = errors.New("the client disconnected")
-	// errSocket wraps a failure of the socket, after which the client cannot be told anything.
+	// errSocket wraps a socket failure, after which nothing can be sent to the client.
 	errSocket = errors.New("connection lost")
 
 	errTakenOver = packet.Errorf(packet.SessionTakenOver, "another connection has taken over this client ID")
@@ -46,7 +46,7 @@ var reasons = [...]struct {
 	{context.DeadlineExceeded, packet.ServerUnavailable},
 }
 
-// explain returns the reason code and the text with which a client is told about an error.
+// explain returns the reason code and text that report an error to the client.
 func explain(err error) (packet.Reason, string) {
 	if e, ok := errors.AsType[*packet.Error](err); ok {
 		return e.Reason, e.Text

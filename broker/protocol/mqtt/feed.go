@@ -42,7 +42,7 @@ type feed struct {
 	conns   map[*conn]int // the number of entries of each
 	failed  error
 	decoder convert.Decoder
-	serial  uint64 // of the message being delivered
+	serial  uint64 // identifies the message being delivered
 }
 
 // feedEntry is one subscription in a feed.

@@ -18,7 +18,7 @@ type feeds struct {
 
 	mu      sync.Mutex
 	byVHost map[string]*feed
-	serial  int64 // of the last binding
+	serial  int64 // the last binding's serial
 	tasks   sync.WaitGroup
 }
 

@@ -21,7 +21,7 @@ type publisher struct {
 	stamp       queue.Stamp
 	topic       string
 	aliases     map[uint16]string
-	properties  packet.Properties // of the packets that were read together
+	properties  packet.Properties // storage for the packets that were read together
 }
 
 // incoming is a message from the client. Its slices are valid until the next read from the socket.

@@ -22,7 +22,7 @@ const (
 	certMapping = "mqtt_default_vhosts"
 )
 
-// errBadCredentials is all that the client is told. Only the log has the cause.
+// errBadCredentials hides the cause from the client. The cause is only logged.
 var errBadCredentials = packet.Errorf(packet.BadUserNameOrPassword, "login refused")
 
 // login authenticates the client and admits it to its virtual host.

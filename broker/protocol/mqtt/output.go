@@ -15,7 +15,7 @@ import (
 type item struct {
 	kind   packet.Type // 0: payload is an encoded packet
 	id     uint16
-	reason packet.Reason // of an acknowledgement
+	reason packet.Reason // set for acknowledgements
 
 	// The other fields belong to PUBLISH.
 	qos         uint8

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Cluster is what a Server needs from its node, besides the core.
+// Cluster holds a Server's dependencies other than the core.
 type Cluster struct {
 	Store mqttstate.Store
 	// TakeOver calls Server.Yield on the other nodes, within its own timeout, and returns false if one of them does.

@@ -25,7 +25,7 @@ type session struct {
 	producer   queue.ProducerID
 	cleanStart bool // the client asked for it, or the stored session has lost its queue
 
-	// What happens at the end. Used only by the connection's goroutine.
+	// Cleanup state. Used only by the connection's goroutine.
 	dropWill    bool
 	finalExpiry *uint32 // from DISCONNECT
 }

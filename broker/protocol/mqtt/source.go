@@ -39,7 +39,7 @@ type source struct {
 	finished seqSet
 	handover handoverState
 
-	// What the next flush passes on.
+	// Pending until the next flush.
 	outcome leader.Answer
 	settled []queue.Range
 	credit  int

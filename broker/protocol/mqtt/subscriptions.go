@@ -20,7 +20,7 @@ type subscription struct {
 
 	bindings []topology.Binding // to the session's queue; several only after an interrupted change
 	entry    *feedEntry
-	source   *source // of a shared subscription
+	source   *source // set for a shared subscription
 }
 
 // subscriptionIDs lists subscription identifiers, without allocating for the first.
@@ -77,7 +77,7 @@ const (
 // subscriptions is the table of a session's subscriptions. The zero value is empty.
 type subscriptions struct {
 	plain, shared []*subscription
-	index         *topicfilter.Filters[*subscription] // of plain; nil while there are few
+	index         *topicfilter.Filters[*subscription] // index over plain; nil while plain is small
 }
 
 func (t *subscriptions) len() int { return len(t.plain) + len(t.shared) }

@@ -47,7 +47,7 @@ type conn struct {
 	encoder  encoder
 	receipts receipts
 	// For the channel listing.
-	prefetch                     atomic.Int32 // of new subscriptions
+	prefetch                     atomic.Int32 // applies to new subscriptions
 	confirms                     atomic.Bool
 	uncommitted, uncommittedAcks atomic.Int64
 }

@@ -11,7 +11,7 @@ import (
 // input is the frame reader's source.
 type input struct {
 	c        *conn
-	ctx      context.Context // of the current phase; io.Reader cannot pass one
+	ctx      context.Context // the current phase's context, which io.Reader cannot pass
 	socket   socket.Reader
 	reserved uint64 // the part of the client's buffer limit that an incomplete frame takes
 	started  bool   // the client has sent its first bytes

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/stomp/frame"
 )
 
-// What a transaction and its entries count against the connection's buffer limit, beside their texts.
+// The overhead of a transaction and its entries, counted against the connection's buffer limit.
 const (
 	transactionBytes = 512
 	entryBytes       = 64
@@ -18,7 +18,7 @@ const (
 type transaction struct {
 	c                *conn
 	sends            *core.Transaction
-	receipts         [][]byte // of the SEND frames
+	receipts         [][]byte // receipts for the SEND frames
 	acknowledgements []acknowledgement
 	reserved         uint64 // beside what sends has reserved
 }

@@ -110,7 +110,7 @@ func (c *conn) listSubscriptions(ctx context.Context, exchange string) (string, 
 
 // formatList leaves out the lines that might not fit in a stanza.
 func (c *conn) formatList(title string, lines []string) string {
-	const escapedBytes = len("&amp;") // of one byte, at most
+	const escapedBytes = len("&amp;") // longest escape for one byte
 	var text strings.Builder
 	fmt.Fprintf(&text, "%s: %d", title, len(lines))
 	for i, line := range lines {

@@ -17,7 +17,7 @@ const (
 // Config holds the gateway's settings. All are required, except that one allow-list may be empty.
 type Config struct {
 	Server string // host:port of the XMPP server's component listener
-	Domain string // of the component, in lowercase
+	Domain string // the component's domain, in lowercase
 	Secret string
 	VHost  string
 	User   string // whose permissions and limits apply

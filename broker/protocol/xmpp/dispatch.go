@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	maxNameBytes = 255  // of a queue, an exchange or a routing key
-	maxIDBytes   = 1024 // of a stanza ID, which the response repeats
+	maxNameBytes = 255  // for queue names, exchange names and routing keys
+	maxIDBytes   = 1024 // for a stanza ID, which the response repeats
 )
 
 // envelope is the part of a stanza that a response needs.

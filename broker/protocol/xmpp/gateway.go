@@ -25,7 +25,7 @@ const (
 	repeatWarning = time.Minute
 )
 
-// Host is what the gateway needs from its node.
+// Host provides the gateway's dependencies.
 type Host struct {
 	Broker  *core.Broker
 	Cluster Cluster

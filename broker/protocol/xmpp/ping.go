@@ -20,7 +20,7 @@ const (
 // order, so when it routes a ping back, it has routed or bounced every earlier stanza.
 type pings struct {
 	count   uint64
-	id      string // of the ping in flight, or ""
+	id      string // ID of the ping in flight, or ""
 	wanted  bool   // even without a delivery
 	sentAt  time.Time
 	heardAt time.Time // when the last stanza was handled

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	maxResources  = 16              // of one subscriber
+	maxResources  = 16              // per subscriber
 	probeBatch    = 64              // subscribers probed per ping, so that the server sets the pace
 	retryInterval = 5 * time.Second // after a failed consume or a bounced delivery
 )

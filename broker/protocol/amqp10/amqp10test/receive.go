@@ -12,7 +12,7 @@ type Delivery struct {
 	Header      wire10.Header
 	Annotations wire10.Raw
 	Properties  wire10.Properties
-	Body        string // of the first data section
+	Body        string // content of the first data section
 }
 
 // Receive returns the next frame, which must be a transfer with a whole message.

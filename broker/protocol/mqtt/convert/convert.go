@@ -24,7 +24,7 @@ type Message struct {
 	QoS     uint8
 	Retain  bool
 	Payload []byte
-	// Properties are those that are forwarded to subscribers unchanged. See Forwarded.
+	// Properties are forwarded to subscribers unchanged. See Forwarded.
 	Properties packet.Properties
 	ClientID   string    // the publisher's; empty for a message from another protocol
 	ExpiresAt  time.Time // zero if the message does not expire

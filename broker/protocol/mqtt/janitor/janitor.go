@@ -64,10 +64,10 @@ type Janitor struct {
 	mu       sync.Mutex
 	attempts map[uint64]*attempt // by will ID; bounded by the state's limit on pending wills
 	failed   int                 // since the last log line
-	cause    error               // of the last failure
+	cause    error               // the last failure
 }
 
-// attempt is what this node knows about its publishes of one will.
+// attempt tracks this node's publishes of one will.
 type attempt struct {
 	will       *mqttstate.PendingWill
 	inFlight   bool

@@ -30,7 +30,7 @@ type fixture struct {
 
 	mu       sync.Mutex
 	outcomes map[string]error
-	stamps   map[string][]queue.Stamp // of each client's publishes
+	stamps   map[string][]queue.Stamp // publish stamps, by client
 }
 
 func withJanitor(t *testing.T, test func(*fixture)) {

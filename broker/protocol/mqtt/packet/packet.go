@@ -88,7 +88,7 @@ const (
 type Header struct {
 	Type     Type
 	Flags    uint8
-	Size     int // of the header itself
+	Size     int // length of the header itself
 	BodySize int // the remaining length
 }
 

@@ -2,7 +2,7 @@ package frame
 
 import "strconv"
 
-// Heartbeat is what a peer sends when it has no frame to send.
+// Heartbeat is sent by a peer that has no frame to send.
 const Heartbeat = "\n"
 
 // Text is the name or the value of a header.

@@ -10,7 +10,7 @@ import (
 // Limits that apply to every frame, beside the Reader's size limit.
 const (
 	MaxHeaders  = 256      // repeated headers included
-	MaxLineSize = 64 << 10 // of the command or of one header, as sent
+	MaxLineSize = 64 << 10 // limit for the encoded command or one header
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	maxPartBytes = 1023 // of each part of a JID (RFC 7622)
+	maxPartBytes = 1023 // per JID part (RFC 7622)
 	// reserved are the printable ASCII characters that a localpart cannot contain.
 	reserved = ` "&'/:<>@`
 )

@@ -29,7 +29,7 @@ type Reader struct {
 	header  []byte // declares the namespaces that stanzas inherit
 
 	buf  []byte // the current stanza, up to maxSize
-	size int    // of the current stanza, including what did not fit
+	size int    // size of the current stanza, including discarded bytes
 }
 
 // NewReader returns a Reader for stanzas of up to maxSize bytes.
