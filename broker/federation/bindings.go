@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/broker/wire"
 )
@@ -172,9 +173,6 @@ func (w *bindingWatchers) notify(changes []topology.Change) {
 
 func wake(watchers []chan struct{}) {
 	for _, c := range watchers {
-		select {
-		case c <- struct{}{}:
-		default:
-		}
+		wait.Signal(c)
 	}
 }

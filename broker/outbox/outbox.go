@@ -13,6 +13,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/queue"
 )
 
@@ -60,10 +61,7 @@ func (b *buffer) add(vhost string, size int, build func() (m queue.Message, ok b
 			b.mu.Lock()
 			b.waiting = append(b.waiting, pending{vhost, m, cost})
 			b.mu.Unlock()
-			select {
-			case b.wake <- struct{}{}:
-			default:
-			}
+			wait.Signal(b.wake)
 			return
 		}
 	}

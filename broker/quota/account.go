@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/warrenmq/warren/broker/internal/wait"
 )
 
 // account is the state of one tenant's quotas on this node.
@@ -119,10 +121,7 @@ func (a *account) removeWaiter(turn *chan struct{}) {
 
 func (a *account) wakeFirst() {
 	if len(a.waiters) > 0 {
-		select {
-		case a.waiters[0] <- struct{}{}:
-		default:
-		}
+		wait.Signal(a.waiters[0])
 	}
 }
 

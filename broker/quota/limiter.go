@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/warrenmq/warren/broker/internal/wait"
 )
 
 // Limiter holds the quotas of all tenants on one node. It is safe for concurrent use, and runs no goroutine.
@@ -60,10 +62,7 @@ func (l *Limiter) Set(t Tenant, configured map[string]int64) {
 		clear(l.peers)
 		clear(l.groups)
 	}
-	select {
-	case l.changed <- struct{}{}:
-	default:
-	}
+	wait.Signal(l.changed)
 }
 
 // Changed receives after Set has changed a quota. It is for the one goroutine that calls Tick.

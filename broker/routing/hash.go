@@ -110,21 +110,11 @@ func hashValue(v any) uint64 {
 
 // canonical converts equal values of different types to one type.
 func canonical(v any) any {
-	switch v := v.(type) {
-	case int8:
-		return int64(v)
-	case uint8:
-		return int64(v)
-	case int16:
-		return int64(v)
-	case uint16:
-		return int64(v)
-	case int32:
-		return int64(v)
-	case uint32:
-		return int64(v)
-	case float32:
-		return float64(v)
+	if n, ok := topology.Integer(v); ok {
+		return n
+	}
+	if f, ok := v.(float32); ok {
+		return float64(f)
 	}
 	return v
 }

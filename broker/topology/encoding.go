@@ -45,107 +45,92 @@ func EncodeCommand(c Command) []byte {
 	w := &writer{buf: []byte{commandVersion}}
 	switch c := c.(type) {
 	case DeclareVHost:
-		w.byte(kindDeclareVHost)
+		w.begin(kindDeclareVHost)
 		w.vhost(&c.VHost)
 		w.uint(c.Max)
 	case UpdateVHost:
-		w.byte(kindUpdateVHost)
+		w.begin(kindUpdateVHost)
 		w.vhost(&c.VHost)
 	case DeleteVHost:
-		w.byte(kindDeleteVHost)
-		w.string(c.Name)
+		w.begin(kindDeleteVHost, c.Name)
 	case SetVHostLimits:
-		w.byte(kindSetVHostLimits)
-		w.string(c.VHost)
+		w.begin(kindSetVHostLimits, c.VHost)
 		w.limits(c.Limits)
 	case SetPolicy:
-		w.byte(kindSetPolicy)
-		w.string(c.VHost)
+		w.begin(kindSetPolicy, c.VHost)
 		w.bool(c.Operator)
 		w.policy(&c.Policy)
 	case ClearPolicy:
-		w.byte(kindClearPolicy)
-		w.string(c.VHost)
+		w.begin(kindClearPolicy, c.VHost)
 		w.bool(c.Operator)
 		w.string(c.Name)
 	case SetParameter:
-		w.byte(kindSetParameter)
+		w.begin(kindSetParameter)
 		w.parameter(&c.Parameter)
 	case SetPausedParameter:
-		w.byte(kindSetPausedParameter)
+		w.begin(kindSetPausedParameter)
 		w.parameter(&c.Parameter)
 	case PauseLink:
-		w.byte(kindPauseLink)
-		w.string(c.VHost)
-		w.string(c.Component)
-		w.string(c.Name)
+		w.begin(kindPauseLink, c.VHost, c.Component, c.Name)
 		w.bool(c.Paused)
 	case ClearParameter:
-		w.byte(kindClearParameter)
-		w.string(c.VHost)
-		w.string(c.Component)
-		w.string(c.Name)
+		w.begin(kindClearParameter, c.VHost, c.Component, c.Name)
 	case DeclareExchange:
-		w.byte(kindDeclareExchange)
-		w.string(c.Exchange.VHost)
+		w.begin(kindDeclareExchange, c.Exchange.VHost)
 		w.exchange(&c.Exchange)
 		w.uint(c.Group)
 		w.uint(c.Max)
 		w.trailingFlag(c.Legacy)
 	case DeleteExchange:
-		w.byte(kindDeleteExchange)
-		w.string(c.VHost)
-		w.string(c.Name)
+		w.begin(kindDeleteExchange, c.VHost, c.Name)
 		w.bool(c.IfUnused)
 	case DeclareQueue:
-		w.byte(kindDeclareQueue)
-		w.string(c.Queue.VHost)
+		w.begin(kindDeclareQueue, c.Queue.VHost)
 		w.queue(&c.Queue)
 		w.bool(c.ServerNamed)
 		w.uint(c.Max)
 		w.trailingFlag(c.Legacy)
 	case ReviseQueue:
-		w.byte(kindReviseQueue)
-		w.string(c.Queue.VHost)
+		w.begin(kindReviseQueue, c.Queue.VHost)
 		w.queue(&c.Queue)
 	case PauseQueue:
-		w.byte(kindPauseQueue)
-		w.string(c.VHost)
-		w.string(c.Name)
+		w.begin(kindPauseQueue, c.VHost, c.Name)
 		w.bool(c.Paused)
 	case DeleteQueue:
-		w.byte(kindDeleteQueue)
-		w.string(c.VHost)
-		w.string(c.Name)
+		w.begin(kindDeleteQueue, c.VHost, c.Name)
 		w.uint(uint64(c.ID))
 		w.string(c.Connection)
 	case DeleteOwned:
-		w.byte(kindDeleteOwned)
-		w.string(c.Owner)
+		w.begin(kindDeleteOwned, c.Owner)
 	case DropTransient:
-		w.byte(kindDropTransient)
-		w.string(c.Home)
+		w.begin(kindDropTransient, c.Home)
 		w.uint(c.BeforeEpoch)
 	case DropVolatile:
-		w.byte(kindDropVolatile)
+		w.begin(kindDropVolatile)
 		w.uint(c.Through)
 	case Bind:
-		w.byte(kindBind)
-		w.string(c.Binding.VHost)
+		w.begin(kindBind, c.Binding.VHost)
 		w.binding(&c.Binding)
 		w.string(c.Connection)
 	case OrderBindings:
-		w.byte(kindOrderBindings)
+		w.begin(kindOrderBindings)
 		w.orderBindings(c)
 	case Unbind:
-		w.byte(kindUnbind)
-		w.string(c.Binding.VHost)
+		w.begin(kindUnbind, c.Binding.VHost)
 		w.binding(&c.Binding)
 		w.string(c.Connection)
 	default:
 		panic(fmt.Sprintf("topology: command of unknown kind %T", c))
 	}
 	return w.buf
+}
+
+// begin writes a command's kind and the names that identify its subject.
+func (w *writer) begin(kind byte, names ...string) {
+	w.byte(kind)
+	for _, name := range names {
+		w.string(name)
+	}
 }
 
 // DecodeCommand undoes EncodeCommand. Byte array arguments point into b.

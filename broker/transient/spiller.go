@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/transient/spill"
 )
@@ -101,10 +102,7 @@ func (s *Spiller) Run(ctx context.Context) error {
 
 // signal tells the spiller that memory is filling up. It does not block.
 func (s *Spiller) signal() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(s.wake)
 }
 
 // spill writes one file if memory is filling up. If it fails, the messages stay in memory.

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 	"github.com/warrenmq/warren/broker/confirm"
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/routing"
 	"github.com/warrenmq/warren/broker/topology"
@@ -165,10 +166,7 @@ func (b *Broker) run(ctx context.Context) {
 // later queues f to run after all earlier events. The caller must hold the mutex.
 func (b *Broker) later(f func()) {
 	b.events = append(b.events, f)
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(b.wake)
 }
 
 // View calls f with the definitions.

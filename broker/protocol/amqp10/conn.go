@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/wire10"
@@ -237,10 +238,7 @@ func (c *conn) Flush() {}
 
 func (c *conn) Interrupt() {
 	c.input.socket.Interrupt()
-	select {
-	case c.interrupted <- struct{}{}:
-	default:
-	}
+	wait.Signal(c.interrupted)
 }
 
 func (c *conn) Disconnect(reason *core.Error) { c.abort(reason) }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
+	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/protocol/socket"
 	"github.com/warrenmq/warren/broker/protocol/xmpp/stanza"
@@ -251,10 +252,7 @@ func (c *conn) Attend(_ context.Context, permissionsChanged bool) {
 }
 
 func (c *conn) Interrupt() {
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(c.wake)
 }
 
 func (c *conn) Disconnect(reason *core.Error) {
