@@ -3,6 +3,7 @@ package auth
 import (
 	"fmt"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 )
 
@@ -11,7 +12,7 @@ import (
 func QuoteExpression(value string) string {
 	var b strings.Builder
 	for _, c := range []byte(value) {
-		if c >= utf8.RuneSelf || c == '_' || ('0' <= c && c <= '9') || ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') {
+		if c >= utf8.RuneSelf || c == '_' || unicode.IsDigit(rune(c)) || unicode.IsLetter(rune(c)) {
 			b.WriteByte(c)
 		} else {
 			fmt.Fprintf(&b, `\x%02X`, c)

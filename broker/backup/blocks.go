@@ -113,7 +113,8 @@ func newBlockReader(r io.Reader) (*blockReader, error) {
 	}
 	b.version = le.Uint32(p[len(magic):])
 	if b.version < Version || b.version > Version2 {
-		return nil, errorAt(ErrVersion, int64(len(magic)), "it has version %d, but this release reads versions %d to %d; use a newer release", b.version, Version, Version2)
+		return nil, errorAt(ErrVersion, int64(len(magic)),
+			"it has version %d, but this release reads versions %d to %d; use a newer release", b.version, Version, Version2)
 	}
 	return b, nil
 }

@@ -125,7 +125,10 @@ func (c *coder) text(v *string) {
 func (c *coder) remainder(v *[]byte) {
 	if !c.decoding {
 		c.rest = *v
-	} else if *v, c.buf = c.buf[:len(c.buf):len(c.buf)], nil; len(*v) == 0 {
+		return
+	}
+	*v, c.buf = c.buf[:len(c.buf):len(c.buf)], nil
+	if len(*v) == 0 {
 		*v = nil
 	}
 }

@@ -128,7 +128,8 @@ func (c *Client) declaration(spec *QueueSpec) (d topology.DeclareQueue, err erro
 	}
 	if c.redeclares(spec.Name, false) {
 		q.Name = spec.Name
-	} else if d.ServerNamed = q.Name == "" && c.request == nil; d.ServerNamed {
+	} else if q.Name == "" && c.request == nil {
+		d.ServerNamed = true
 		var random [16]byte
 		rand.Read(random[:])
 		if q.Name, err = topology.ServerName(random, spec.Arguments); err != nil {

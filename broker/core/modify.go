@@ -17,7 +17,8 @@ import (
 // still unacknowledged. For a stream's consumer or a browser, Modify is the same as Settle. It can block for up to
 // CallTimeout; see limitAnnotations.
 func (k *Consumer) Modify(tag uint64, outcome leader.Answer, annotations queue.Annotations, notBefore int64) error {
-	if k.start.From != 0 || (len(annotations) == 0 && notBefore <= 0 && (outcome != leader.Requeue || k.Queue.Type() == "quorum")) {
+	unchanged := len(annotations) == 0 && notBefore <= 0
+	if k.start.From != 0 || (unchanged && (outcome != leader.Requeue || k.Queue.Type() == "quorum")) {
 		k.Settle(tag, outcome)
 		return nil
 	}

@@ -130,9 +130,11 @@ func (c *Client) checkSize(m *queue.Message) error {
 	case len(m.RoutingKey) > maxNameBytes:
 		return errorf(PreconditionFailed, "routing key of %d bytes is longer than the maximum of %d", len(m.RoutingKey), maxNameBytes)
 	case len(m.Properties) > c.cfg.MaxPropertyBytes:
-		return errorf(PreconditionFailed, "message properties and headers of %d bytes are larger than the maximum of %d, which frame_max sets", len(m.Properties), c.cfg.MaxPropertyBytes)
+		return errorf(PreconditionFailed, "message properties and headers of %d bytes are larger than the maximum of %d, which frame_max sets",
+			len(m.Properties), c.cfg.MaxPropertyBytes)
 	case len(m.Extensions) > c.cfg.MaxPropertyBytes && format10.Is(m):
-		return errorf(PreconditionFailed, "message annotations, properties and footer of %d bytes are larger than the maximum of %d, which frame_max sets", len(m.Extensions), c.cfg.MaxPropertyBytes)
+		return errorf(PreconditionFailed, "message annotations, properties and footer of %d bytes are larger than the maximum of %d, which frame_max sets",
+			len(m.Extensions), c.cfg.MaxPropertyBytes)
 	}
 	return c.CheckBodySize(uint64(len(m.Body)))
 }

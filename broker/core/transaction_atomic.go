@@ -158,9 +158,11 @@ func (c *Client) commitError(err error) error {
 	case aborted:
 		return txAborted(c.explainAbort(abort.TxRefusal), err)
 	case errors.Is(err, leader.ErrTxUnfinished):
-		return &Error{Kind: PreconditionFailed, Cause: err, commitFailed: true, Text: leader.ErrTxUnfinished.Error() + ": a queue has no leader; do not repeat the transaction"}
+		return &Error{Kind: PreconditionFailed, Cause: err, commitFailed: true, Text: leader.ErrTxUnfinished.Error() +
+			": a queue has no leader; do not repeat the transaction"}
 	}
-	return &Error{Kind: PreconditionFailed, Cause: err, commitFailed: true, Text: leader.ErrTxUnknown.Error() + ": a queue's leader did not respond; either all of it or none of it is committed"}
+	return &Error{Kind: PreconditionFailed, Cause: err, commitFailed: true, Text: leader.ErrTxUnknown.Error() +
+		": a queue's leader did not respond; either all of it or none of it is committed"}
 }
 
 func (c *Client) explainAbort(f queue.TxRefusal) string {

@@ -49,7 +49,8 @@ func (p *Provider) runExchangeLink(ctx context.Context, l *Link, h *worker.Handl
 	defer e.close()
 	x := &exchangeLink{endpoints: e, view: p.cfg.View, queue: upstreamQueueName(l, e.upstreamVHost, e.localCluster)}
 	if n := len(x.internal("A")); n > maxNameBytes {
-		return fmt.Errorf("the name of the link's upstream exchange would have %d bytes, and the limit is %d; use a shorter exchange, vhost or cluster name", n, maxNameBytes)
+		return fmt.Errorf("the name of the link's upstream exchange would have %d bytes, and the limit is %d; "+
+			"use a shorter exchange, vhost or cluster name", n, maxNameBytes)
 	}
 	if err := x.checkIdentity(ctx); err != nil {
 		return err
@@ -89,7 +90,8 @@ func (x *exchangeLink) checkIdentity(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("cannot tell whether the upstream named %q is this cluster: %w", x.upstreamCluster, err)
 	case !same:
-		return fmt.Errorf("the upstream has the same cluster name as this cluster, %q; give each cluster its own name with warrenctl set_cluster_name", x.localCluster)
+		return fmt.Errorf("the upstream has the same cluster name as this cluster, %q; give each cluster its own name with warrenctl set_cluster_name",
+			x.localCluster)
 	case x.link.Upstream.Exchange == x.link.Name:
 		return errors.New("the exchange is its own upstream; name another host, vhost or exchange in the upstream")
 	}

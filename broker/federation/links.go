@@ -159,7 +159,8 @@ func choose(t *topology.Topology, vhost string, p *policy.Policy, upstreams []pa
 		return chooseSet(t, vhost, c.value, upstreams)
 	}
 	for _, u := range upstreams {
-		if c.key == bySet || (c.key == byName && u.Name == c.value) || (c.key == byPattern && c.pattern.Match(u.Name)) {
+		matches := (c.key == byName && u.Name == c.value) || (c.key == byPattern && c.pattern.Match(u.Name))
+		if c.key == bySet || matches {
 			chosen = append(chosen, u)
 		}
 	}

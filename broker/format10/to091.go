@@ -193,7 +193,10 @@ func (t *headerTable) convert(name []byte, value wire10.Raw) {
 	if ok {
 		t.scratch, ok = appendValue091(t.scratch[:0], decoded, 1)
 	}
-	if (!ok || !t.add(name, t.scratch)) && compound {
+	if ok {
+		ok = t.add(name, t.scratch)
+	}
+	if !ok && compound {
 		t.simpleOnly = true
 	}
 }

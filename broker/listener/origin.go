@@ -59,7 +59,8 @@ func validateOrigin(pattern string) error {
 	}
 	base, anyPort := strings.CutSuffix(pattern, ":*")
 	u, err := url.Parse(base)
-	if err != nil || u.Host == "" || !strings.EqualFold(base, u.Scheme+"://"+u.Host) || strings.Contains(base, "*") || (anyPort && u.Port() != "") {
+	isOrigin := err == nil && u.Host != "" && strings.EqualFold(base, u.Scheme+"://"+u.Host)
+	if !isOrigin || strings.Contains(base, "*") || (anyPort && u.Port() != "") {
 		return fmt.Errorf("invalid origin %q: use scheme://host, scheme://host:port, scheme://host:* or *, without a path", pattern)
 	}
 	if suffix := map[string]string{"http": ":80", "https": ":443"}[u.Scheme]; suffix != "" && strings.HasSuffix(base, suffix) {

@@ -45,7 +45,8 @@ func (o *WebSocketOptions) negotiate(r *http.Request, sharedPort bool) (u upgrad
 	has := func(header, token string) bool {
 		return httpguts.HeaderValuesContainsToken(r.Header.Values(header), token)
 	}
-	if r.Method != http.MethodGet || !r.ProtoAtLeast(1, 1) || !has("Connection", "upgrade") || !has("Upgrade", "websocket") || !has("Sec-WebSocket-Version", "13") {
+	if r.Method != http.MethodGet || !r.ProtoAtLeast(1, 1) || !has("Connection", "upgrade") ||
+		!has("Upgrade", "websocket") || !has("Sec-WebSocket-Version", "13") {
 		return u, &refusal{http.StatusUpgradeRequired, "this endpoint requires an HTTP/1.1 GET request with an upgrade to WebSocket version 13"}
 	}
 	key := r.Header.Get("Sec-WebSocket-Key")

@@ -104,7 +104,8 @@ func (d *wsDecoder) readHeader(b []byte) (rest []byte, end *wsClose) {
 	case d.text && d.rejectText:
 		return nil, violation(ws.StatusUnsupportedData, "received a text message, but this protocol requires binary messages")
 	case d.maxMessage > 0 && d.size > d.maxMessage:
-		return nil, violation(ws.StatusMessageTooBig, "message of at least %d bytes exceeds the limit of %d bytes; raise ws_opts.max_frame_size", d.size, d.maxMessage)
+		return nil, violation(ws.StatusMessageTooBig,
+			"message of at least %d bytes exceeds the limit of %d bytes; raise ws_opts.max_frame_size", d.size, d.maxMessage)
 	}
 	return rest, nil
 }

@@ -38,9 +38,12 @@ func (s *scrape) channelLengths() {
 	}
 	add("rabbitmq_channel_consumers", "Consumers on the channel.", func(c *Channel) float64 { return float64(c.Consumers) })
 	add("rabbitmq_channel_messages_unacked", "Messages delivered on the channel and not yet acknowledged.", func(c *Channel) float64 { return float64(c.Unacked) })
-	add("rabbitmq_channel_messages_unconfirmed", "Messages published on the channel and not yet confirmed.", func(c *Channel) float64 { return float64(c.Unconfirmed) })
-	add("rabbitmq_channel_messages_uncommitted", "Messages published in the channel's uncommitted transaction.", func(c *Channel) float64 { return float64(c.Uncommitted) })
-	add("rabbitmq_channel_acks_uncommitted", "Acknowledgements in the channel's uncommitted transaction.", func(c *Channel) float64 { return float64(c.UncommittedAcks) })
+	add("rabbitmq_channel_messages_unconfirmed", "Messages published on the channel and not yet confirmed.",
+		func(c *Channel) float64 { return float64(c.Unconfirmed) })
+	add("rabbitmq_channel_messages_uncommitted", "Messages published in the channel's uncommitted transaction.",
+		func(c *Channel) float64 { return float64(c.Uncommitted) })
+	add("rabbitmq_channel_acks_uncommitted", "Acknowledgements in the channel's uncommitted transaction.",
+		func(c *Channel) float64 { return float64(c.UncommittedAcks) })
 	add("rabbitmq_consumer_prefetch", "Prefetch limit of each consumer on the channel.", func(c *Channel) float64 { return float64(c.Prefetch) })
 	add("rabbitmq_channel_prefetch", "Prefetch limit shared by all consumers on the channel.", func(c *Channel) float64 { return float64(c.SharedPrefetch) })
 }

@@ -15,10 +15,12 @@ type ledgerCount struct {
 
 func (s *scrape) ledgers() {
 	s.ledgerClass(queue.ClassStored, "warren_queue_messages_stored_total", "", "Messages that the queue has stored.")
-	s.ledgerClass(queue.ClassConsumed, "warren_queue_messages_consumed_total", "reason", "Messages that left the queue because they were acknowledged, or moved by an operator.")
+	s.ledgerClass(queue.ClassConsumed, "warren_queue_messages_consumed_total", "reason",
+		"Messages that left the queue because they were acknowledged, or moved by an operator.")
 	s.ledgerClass(queue.ClassDiscarded, "warren_queue_messages_discarded_total", "reason", "Messages that the queue has discarded, by reason.")
 	s.ledgerClass(queue.ClassDeadLettered, "warren_queue_messages_dead_lettered_total", "reason", "Messages that the queue has dead-lettered, by reason.")
-	s.ledgerClass(queue.ClassDeadLetterOutcome, "warren_queue_dead_letter_outcomes_total", "outcome", "Dead-lettered messages of the queue that are no longer pending, by outcome.")
+	s.ledgerClass(queue.ClassDeadLetterOutcome, "warren_queue_dead_letter_outcomes_total", "outcome",
+		"Dead-lettered messages of the queue that are no longer pending, by outcome.")
 }
 
 // ledgerClass adds a family for one class of counters. label is "" if the class has only one.

@@ -47,7 +47,8 @@ func (f *Families) messages(s *stats.Node) {
 	s.EachProtocol(f.protocol)
 	f.deadLetters(s)
 	f.releases(&s.Releases)
-	f.Counter("warren_modified_annotations_dropped_total", "AMQP 1.0 modified outcomes whose annotations were dropped because their queue had reached its limit.", s.DroppedAnnotations.Load())
+	f.Counter("warren_modified_annotations_dropped_total",
+		"AMQP 1.0 modified outcomes whose annotations were dropped because their queue had reached its limit.", s.DroppedAnnotations.Load())
 	for why := range s.Unsent {
 		f.Counter("warren_messages_unsent_total", "Messages that were dropped outside a queue because their client could not take them.",
 			s.Unsent[why].Load(), "reason", stats.UnsentReason(why).String())
@@ -66,7 +67,8 @@ const helpScheduled = "Scheduled messages that are not due yet."
 func (f *Families) releases(s *stats.Releases) {
 	f.Counter("warren_scheduled_messages_released_total", "Scheduled messages that became due and were appended to their queues.", s.Released.Load())
 	f.Counter("warren_scheduled_messages_late_total", "Scheduled messages that were appended more than a second after their due time.", s.Late.Load())
-	f.Seconds("warren_scheduled_messages_lateness_seconds_total", "Time between the due times of scheduled messages and their release, added up.", float64(s.Lateness.Load())/1000)
+	f.Seconds("warren_scheduled_messages_lateness_seconds_total",
+		"Time between the due times of scheduled messages and their release, added up.", float64(s.Lateness.Load())/1000)
 }
 
 // protocol adds the metrics that have the protocol label.
@@ -88,8 +90,10 @@ func (f *Families) protocol(protocol string, s *stats.Protocol) {
 		}
 		f.Counter("rabbitmq_global_messages_delivered_total", "Messages delivered to consumers or fetched with basic.get.", out.DeliverGet(), labels...)
 	}
-	f.Gauge("rabbitmq_global_publishers", "Open channels and MQTT connections that have published at least one message.", float64(s.Publishers.Load()), "protocol", protocol)
-	f.Gauge("rabbitmq_global_consumers", "Consumers connected to this node. All subscriptions of an MQTT connection count as one.", float64(consumers.Load()), "protocol", protocol)
+	f.Gauge("rabbitmq_global_publishers", "Open channels and MQTT connections that have published at least one message.",
+		float64(s.Publishers.Load()), "protocol", protocol)
+	f.Gauge("rabbitmq_global_consumers", "Consumers connected to this node. All subscriptions of an MQTT connection count as one.",
+		float64(consumers.Load()), "protocol", protocol)
 	f.Gauge("warren_protocol_connections", "Open connections, by protocol.", float64(s.Connections.Load()), "protocol", protocol)
 	f.sizes(protocol, s)
 }
@@ -100,7 +104,8 @@ func (f *Families) sizes(protocol string, s *stats.Protocol) {
 	for i, b := range stats.SizeBounds {
 		bounds[i] = float64(b)
 	}
-	f.Histogram("rabbitmq_message_size_bytes", "Size of the messages received from publishers.", bounds, sizes.Classes[:], float64(sizes.Bytes), "protocol", protocol)
+	f.Histogram("rabbitmq_message_size_bytes", "Size of the messages received from publishers.",
+		bounds, sizes.Classes[:], float64(sizes.Bytes), "protocol", protocol)
 }
 
 var deadLetterHelp = map[stats.Death]string{

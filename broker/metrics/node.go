@@ -74,7 +74,8 @@ func (f *Families) usage(n *Node) {
 func (f *Families) limits(n *Node) {
 	f.Gauge("rabbitmq_process_max_fds", "Limit on open file descriptors.", float64(n.MaxFiles))
 	f.Gauge("rabbitmq_resident_memory_limit_bytes", "Memory alarm threshold. Publishers are blocked when memory use exceeds it.", float64(n.MemoryLimit))
-	f.Gauge("rabbitmq_disk_space_available_limit_bytes", "Disk alarm threshold. Publishers are blocked when free disk space falls below it.", float64(n.DiskFreeLimit))
+	f.Gauge("rabbitmq_disk_space_available_limit_bytes",
+		"Disk alarm threshold. Publishers are blocked when free disk space falls below it.", float64(n.DiskFreeLimit))
 	f.Gauge("rabbitmq_erlang_uptime_seconds", "Node uptime.", time.Since(n.Started).Seconds())
 }
 
@@ -98,11 +99,13 @@ func (f *Families) state(n *Node) {
 // totals adds the node's object counts.
 func (f *Families) totals(n *Node, s *stats.Node) {
 	f.Gauge("rabbitmq_connections", "Open connections.", float64(n.Connections))
-	f.Gauge("warren_connections_blocked", "Connections that are blocked because a queue that they publish to is affected by a memory or disk alarm.", float64(s.Blocked.Load()))
+	f.Gauge("warren_connections_blocked", "Connections that are blocked because a queue that they publish to is affected by a memory or disk alarm.",
+		float64(s.Blocked.Load()))
 	for cause := stats.WaitAlarm; cause < stats.WaitCauses; cause++ {
 		waits := &s.Waits[cause]
 		f.Gauge("warren_publishers_waiting", "Connections in the blocked or flow state, by cause.", float64(waits.Connections.Load()), "cause", cause.String())
-		f.Seconds("warren_publisher_wait_seconds_total", "Time that publishing connections have waited, by cause.", time.Duration(waits.Nanoseconds.Load()).Seconds(), "cause", cause.String())
+		f.Seconds("warren_publisher_wait_seconds_total", "Time that publishing connections have waited, by cause.",
+			time.Duration(waits.Nanoseconds.Load()).Seconds(), "cause", cause.String())
 	}
 	f.Gauge("rabbitmq_channels", "Open channels.", float64(n.Channels))
 	f.Gauge("rabbitmq_consumers", "Consumers connected to this node.", float64(s.TotalConsumers()))

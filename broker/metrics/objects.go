@@ -219,17 +219,22 @@ func (s *scrape) queueSizes() {
 	s.perQueue("rabbitmq_queue_messages_bytes", helpBytes, func(q *Queue) float64 { return float64(q.Bytes) })
 	s.perQueue("rabbitmq_queue_messages_ready_bytes", "Size of ready messages.", func(q *Queue) float64 { return float64(q.Bytes - min(q.OutBytes, q.Bytes)) })
 	s.perQueue("rabbitmq_queue_messages_unacked_bytes", "Size of unacknowledged messages.", func(q *Queue) float64 { return float64(q.OutBytes) })
-	s.perQueue("rabbitmq_queue_consumer_capacity", "Fraction of the last few seconds in which the queue could deliver messages to its consumers immediately.", func(q *Queue) float64 { return q.Capacity })
-	s.perQueue("rabbitmq_queue_consumer_utilisation", "Same as consumer capacity: the fraction of the last few seconds in which the queue could deliver messages immediately.", func(q *Queue) float64 { return q.Capacity })
-	s.perQueue("rabbitmq_queue_process_memory_bytes", "Memory used by the queue. For a transient queue, this includes the messages in memory.", func(q *Queue) float64 { return float64(q.Memory) })
+	s.perQueue("rabbitmq_queue_consumer_capacity", "Fraction of the last few seconds in which the queue could "+
+		"deliver messages to its consumers immediately.", func(q *Queue) float64 { return q.Capacity })
+	s.perQueue("rabbitmq_queue_consumer_utilisation", "Same as consumer capacity: "+
+		"the fraction of the last few seconds in which the queue could deliver messages immediately.", func(q *Queue) float64 { return q.Capacity })
+	s.perQueue("rabbitmq_queue_process_memory_bytes", "Memory used by the queue. For a transient queue, this includes the messages in memory.",
+		func(q *Queue) float64 { return float64(q.Memory) })
 	s.stored("ram", "messages that a transient queue holds in memory", func(q *Queue) bool { return q.InMemory })
 	s.stored("persistent", "messages that a replicated queue stores on disk", func(q *Queue) bool { return !q.InMemory })
-	addColumn(s, s.heads, func(line []byte, h *head) []byte { return queueLabels(line, h.of) }, "rabbitmq_queue_head_message_timestamp", "Timestamp property of the first message in the queue, if the property is set.",
+	addColumn(s, s.heads, func(line []byte, h *head) []byte { return queueLabels(line, h.of) }, "rabbitmq_queue_head_message_timestamp",
+		"Timestamp property of the first message in the queue, if the property is set.",
 		func(h *head) float64 { return float64(h.stamp) })
 	s.messageGroups()
 	s.ledgers()
 	s.perQueue("warren_queue_paused", "1 if deliveries from the queue are paused, otherwise 0.", func(q *Queue) float64 { return flag(q.Paused) })
-	s.perQueue("warren_queue_messages_deduplicated_total", "Duplicate messages that the queue has confirmed and dropped.", func(q *Queue) float64 { return float64(q.Duplicates) })
+	s.perQueue("warren_queue_messages_deduplicated_total", "Duplicate messages that the queue has confirmed and dropped.",
+		func(q *Queue) float64 { return float64(q.Duplicates) })
 	s.perQueue("warren_queue_deduplication_ids", "Message IDs in the queue's deduplication windows.", func(q *Queue) float64 { return float64(q.WindowIDs) })
 	s.perQueue("warren_queue_oldest_message_age_seconds", "Age of the oldest message in the queue.", func(q *Queue) float64 { return age(q.Oldest) })
 }

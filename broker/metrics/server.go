@@ -90,7 +90,8 @@ func New(cfg Config) (*Server, error) {
 		cfg.Logger = slog.Default()
 	}
 	s := &Server{cfg: cfg, mux: http.NewServeMux(), runtime: prometheus.NewRegistry(), perObjectSlots: make(chan struct{}, maxPerObjectScrapes)}
-	if err := errors.Join(s.runtime.Register(collectors.NewGoCollector()), s.runtime.Register(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))); err != nil {
+	if err := errors.Join(s.runtime.Register(collectors.NewGoCollector()),
+		s.runtime.Register(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))); err != nil {
 		return nil, fmt.Errorf("metrics: %w", err)
 	}
 	aggregated, perObject := s.serve(prometheus.Gatherers{gatherer(s.aggregated), s.runtime}), s.perObjectHandler((*scrape).perObject)

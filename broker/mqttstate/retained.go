@@ -41,11 +41,13 @@ func (c *change) retain(vhost string, m Message) (Result, error) {
 	if old := c.findRetained(vhost, m.Topic); old != nil {
 		growth -= int64(old.Size())
 	} else if c.retainedCount >= c.Limits.RetainedMessages {
-		return Result{}, fmt.Errorf("%w: cannot retain topic %q because the cluster has %d retained messages; delete some or raise mqtt.retained_message_store.max_messages",
+		return Result{}, fmt.Errorf("%w: cannot retain topic %q because the cluster has %d retained messages; "+
+			"delete some or raise mqtt.retained_message_store.max_messages",
 			ErrRetainedLimit, m.Topic, c.retainedCount)
 	}
 	if growth > 0 && c.retainedBytes+growth > c.Limits.RetainedBytes {
-		return Result{}, fmt.Errorf("%w: cannot retain topic %q because retained messages would exceed %d bytes; delete some or raise mqtt.retained_message_store.max_size_bytes",
+		return Result{}, fmt.Errorf("%w: cannot retain topic %q because retained messages would exceed %d bytes; "+
+			"delete some or raise mqtt.retained_message_store.max_size_bytes",
 			ErrRetainedLimit, m.Topic, c.Limits.RetainedBytes)
 	}
 	c.removeRetained(vhost, m.Topic)

@@ -58,7 +58,8 @@ func (p *parser) seesRecursion() bool {
 	if p.sees("+") || p.sees("-") {
 		at++
 	}
-	return p.sees("R") || p.sees("&") || p.sees("P>") || (at < len(p.s) && digit.has(p.s[at]))
+	numbered := at < len(p.s) && digit.has(p.s[at])
+	return p.sees("R") || p.sees("&") || p.sees("P>") || numbered
 }
 
 // namedGroup parses a group's name, whose opening delimiter has just been taken.

@@ -50,7 +50,8 @@ var keys = map[string]key{
 	"queue-mode":                    {noQuorum: true, noStream: true, check: oneOf("queue-mode value", "default", "lazy")},
 	"queue-version":                 {operator: true, check: number("queue-version value", 1, 2)},
 	"queue-leader-locator":          {check: oneOf("queue leader locator value", "client-local", "balanced", "random", "least-leaders")},
-	"queue-master-locator":          {operator: true, noQuorum: true, noStream: true, check: oneOf("master locator", "client-local", "balanced", "random", "least-leaders", "min-masters")},
+	"queue-master-locator": {operator: true, noQuorum: true, noStream: true,
+		check: oneOf("master locator", "client-local", "balanced", "random", "least-leaders", "min-masters")},
 
 	"max-age":                       {noClassic: true, noQuorum: true, check: maxAge},
 	"stream-max-segment-size-bytes": {noClassic: true, noQuorum: true, check: number("segment size", 0, 3_000_000_000)},

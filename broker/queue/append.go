@@ -196,8 +196,8 @@ func (q *Queue) publishEach(m moment, l *load, out *outcome) {
 // otherwise resend it and create a duplicate dead letter.
 func (q *Queue) refuse(m moment, l *load, i uint32) (safe bool) {
 	s, w, size := &q.settings, q.waiting(m), l.sizes.get(i)
-	if s.Overflow != RejectPublishDLX || !s.DeadLetters ||
-		(w.messages > 0 && (s.MaxLength.exceeded(w.messages, 0, 1) || s.MaxLengthBytes.exceeded(w.bytes, 0, uint64(size)))) {
+	full := w.messages > 0 && (s.MaxLength.exceeded(w.messages, 0, 1) || s.MaxLengthBytes.exceeded(w.bytes, 0, uint64(size)))
+	if s.Overflow != RejectPublishDLX || !s.DeadLetters || full {
 		return false
 	}
 	q.deadLetterRefused(m, l.section.First+i, size, l.readOwners().get(i))

@@ -59,5 +59,5 @@ func (c column[T]) each(n uint32) column[T] {
 
 // like reports whether both columns are uniform and hold the same value.
 func (c column[T]) like(d column[T]) bool {
-	return (len(c) == 0 && len(d) == 0) || (len(c) == 1 && len(d) == 1 && c[0] == d[0])
+	return len(c) <= 1 && len(c) == len(d) && c.get(0) == d.get(0)
 }

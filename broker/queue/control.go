@@ -291,7 +291,9 @@ func (r *reader) command() (Command, error) {
 	default:
 		return nil, fmt.Errorf("%w: command %d", ErrMalformed, tag)
 	}
-	if s, ok := c.(Settle); r.bad || q == 0 || (ok && (s.Kind < Ack || s.Kind > lostInRecovery)) {
+	s, isSettle := c.(Settle)
+	badKind := isSettle && (s.Kind < Ack || s.Kind > lostInRecovery)
+	if r.bad || q == 0 || badKind {
 		return nil, fmt.Errorf("%w: %T", ErrMalformed, c)
 	}
 	return c, nil

@@ -118,7 +118,8 @@ func (q *Queue) deadLetterRange(m moment, c *chunk, i int, first, last uint64, w
 		if !sized {
 			bytes = uint32(uint64(from.bytes) * uint64(count) / uint64(from.live))
 		}
-		q.appendDeadLetters(m, run{index: from.index, at: from.at, ordinal: from.ordinal + uint32(first-from.first), count: count, bytes: bytes}, dead.withOwner(x.detail().owner, 0), first)
+		q.appendDeadLetters(m, run{index: from.index, at: from.at, ordinal: from.ordinal + uint32(first-from.first), count: count, bytes: bytes},
+			dead.withOwner(x.detail().owner, 0), first)
 		if end == last {
 			return
 		}

@@ -54,8 +54,10 @@ func (l *list) nextPosition(p position) position {
 
 // isAt reports whether p is the position that seek(seq) would find.
 func (l *list) isAt(p position, seq uint64) bool {
-	if p.chunk >= len(l.chunks) || p.run >= l.chunks[p.chunk].size() ||
-		l.chunks[p.chunk].last() < seq || (p.chunk > 0 && l.chunks[p.chunk-1].last() >= seq) {
+	if p.chunk >= len(l.chunks) || p.run >= l.chunks[p.chunk].size() {
+		return false
+	}
+	if l.chunks[p.chunk].last() < seq || (p.chunk > 0 && l.chunks[p.chunk-1].last() >= seq) {
 		return false
 	}
 	runs := l.at(p.chunk).runs

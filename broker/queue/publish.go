@@ -78,7 +78,9 @@ func (p *publishBatch) command() (Publish, error) {
 		flags := r.u8()
 		s.setFlags(flags)
 		first += uint64(s.Count)
-		if r.bad || s.Count == 0 || first > uint64(p.count()) || s.Bytes > uint64(len(p.batch)) || flags&^sectionFlags != 0 || ((s.Stamped || s.Scheduled || s.Checked) && !s.Extended) {
+		needsExtended := s.Stamped || s.Scheduled || s.Checked
+		badFlags := flags&^sectionFlags != 0 || (needsExtended && !s.Extended)
+		if r.bad || s.Count == 0 || first > uint64(p.count()) || s.Bytes > uint64(len(p.batch)) || badFlags {
 			return Publish{}, malformed("section")
 		}
 	}
@@ -313,7 +315,8 @@ func (p *publishBatch) verifySection(s Section) (int, error) {
 	}
 	var want Section
 	want.setFlags(flags)
-	if body != s.Bytes || s.Timed != want.Timed || s.Ranked != want.Ranked || s.Moves != want.Moves || s.Extended != want.Extended || s.Stamped != want.Stamped || s.Scheduled != want.Scheduled || s.Checked != want.Checked {
+	if body != s.Bytes || s.Timed != want.Timed || s.Ranked != want.Ranked || s.Moves != want.Moves || s.Extended != want.Extended ||
+		s.Stamped != want.Stamped || s.Scheduled != want.Scheduled || s.Checked != want.Checked {
 		return 0, malformed("totals of a section")
 	}
 	return total, nil

@@ -151,7 +151,10 @@ func (s *State) applyScheduleCommand(m moment, c scheduleCommand) Answer {
 func (c Release) applyTo(q *Queue, m moment, l *load) uint64 {
 	return c.replace(q, m, l, func(number uint64, _ uint32) bool {
 		r := q.schedule.find(number)
-		return r != nil && (r.tag.dueBy(m.at) || q.defersDueTimes()) && q.schedule.remove(Range{number, number}) > 0
+		if r == nil || (!r.tag.dueBy(m.at) && !q.defersDueTimes()) {
+			return false
+		}
+		return q.schedule.remove(Range{number, number}) > 0
 	})
 }
 

@@ -405,7 +405,9 @@ func (q *Queue) restore(r *reader, stateLevel uint64) (err error) {
 	if err != nil {
 		return err
 	}
-	if r.bad || q.next < end || q.died < deadEnd-1 || q.next > highest || q.died > highest || (q.messages == 0 && q.bytes > 0) || (q.dead.messages == 0 && q.deadBytes > 0) {
+	badNumbers := q.next < end || q.died < deadEnd-1 || q.next > highest || q.died > highest
+	strayBytes := (q.messages == 0 && q.bytes > 0) || (q.dead.messages == 0 && q.deadBytes > 0)
+	if r.bad || badNumbers || strayBytes {
 		return malformed("queue of a snapshot")
 	}
 	return nil

@@ -40,5 +40,6 @@ func (m *windowMapper) warning() string {
 	if m.unmatched == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%d deduplication ID(s) were not restored, because their queue or exchange does not deduplicate by the same header in this cluster", m.unmatched)
+	return fmt.Sprintf("%d deduplication ID(s) were not restored, "+
+		"because their queue or exchange does not deduplicate by the same header in this cluster", m.unmatched)
 }

@@ -47,7 +47,8 @@ func loadProgress(ctx context.Context, a *attempt) (*progress, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &progress{attempt: a, cursor: newCursor(a.Definition, saved.Position, a.provider.now, a.handle.Logger()), remaining: *cmp.Or(saved.Remaining, &a.deleteAfter)}
+	p := &progress{attempt: a, cursor: newCursor(a.Definition, saved.Position, a.provider.now, a.handle.Logger()),
+		remaining: *cmp.Or(saved.Remaining, &a.deleteAfter)}
 	return p, p.save(ctx, 0)
 }
 

@@ -122,7 +122,8 @@ func (a *attempt) forward(ctx context.Context, from subscribe) error {
 }
 
 // dial tries the end's URIs in random order, and records the one that it connects to.
-func dial[C any](ctx context.Context, a *attempt, e *end, connected *string, connect func(context.Context, amqpclient.URI, amqpclient.Config) (*C, error)) (*C, error) {
+func dial[C any](ctx context.Context, a *attempt, e *end, connected *string,
+	connect func(context.Context, amqpclient.URI, amqpclient.Config) (*C, error)) (*C, error) {
 	cfg := a.provider.Client
 	cfg.Name = "Shovel " + a.key.Name
 	var failures []string

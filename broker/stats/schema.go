@@ -28,7 +28,8 @@ type Column struct {
 var MessageSchema = Schema{
 	{Name: "publish", Family: Rates}, {Name: "confirm", Family: Rates}, {Name: "return_unroutable", Family: Rates}, {Name: "drop_unroutable", Family: Rates},
 	{Name: "deliver", Family: Rates}, {Name: "deliver_no_ack", Family: Rates}, {Name: "deliver_get", Family: Rates},
-	{Name: "get", Family: Rates}, {Name: "get_no_ack", Family: Rates}, {Name: "get_empty", Family: Rates}, {Name: "redeliver", Family: Rates}, {Name: "ack", Family: Rates},
+	{Name: "get", Family: Rates}, {Name: "get_no_ack", Family: Rates}, {Name: "get_empty", Family: Rates},
+	{Name: "redeliver", Family: Rates}, {Name: "ack", Family: Rates},
 }
 
 // Row returns the tally in MessageSchema order.
@@ -51,7 +52,8 @@ var LengthSchema = Schema{{"messages", Lengths, true}, {"messages_ready", Length
 
 // QueueSchema lists the sampled metrics of a queue: lengths, message events (except those specific to publishers) and
 // pending dead letters.
-var QueueSchema = slices.Concat(LengthSchema, MessageSchema[:1], MessageSchema[publisherColumns:], Schema{{Name: "disk_reads", Family: Rates}, {"messages_dlx", Lengths, true}})
+var QueueSchema = slices.Concat(LengthSchema, MessageSchema[:1], MessageSchema[publisherColumns:],
+	Schema{{Name: "disk_reads", Family: Rates}, {"messages_dlx", Lengths, true}})
 
 // publisherColumns is the number of publisher columns at the start of MessageSchema.
 const publisherColumns = 4

@@ -83,7 +83,9 @@ func (t *Topology) DeduplicatingExchanges() map[uint64]bool {
 // declaration does not ask for deduplication, because earlier levels accept any value.
 func checkDeduplication(args Arguments, byType bool, r resource, at uint64) error {
 	_, named := args[policy.MessageDeduplication]
-	if on, source := policy.DeduplicationSwitch(args, nil, nil); at < level.Third || (!byType && (!named || (source != "" && !on))) {
+	on, source := policy.DeduplicationSwitch(args, nil, nil)
+	off := !named || (source != "" && !on)
+	if at < level.Third || (!byType && off) {
 		return nil
 	}
 	if name, reason := policy.CheckDeduplication(args); name != "" {

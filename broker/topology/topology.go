@@ -80,7 +80,8 @@ type Result struct {
 // Kind is 0 if nothing changed.
 func (r *Result) Main() Change {
 	for _, c := range r.Changes {
-		if (r.Queue == nil && r.Exchange == nil) || (c.Binding == nil && c.Queue == r.Queue && c.Exchange == r.Exchange) {
+		isSubject := c.Binding == nil && c.Queue == r.Queue && c.Exchange == r.Exchange
+		if isSubject || (r.Queue == nil && r.Exchange == nil) {
 			return c
 		}
 	}

@@ -33,7 +33,8 @@ func parentOf(m *queue.Message) (parent, bool) {
 // parseParent reads version-trace-span-flags: 00-<32>-<16>-01 in hexadecimal. Later versions may
 // be longer.
 func parseParent(s string) (p parent, ok bool) {
-	if len(s) < 55 || s[2] != '-' || s[35] != '-' || s[52] != '-' || (len(s) > 55 && (s[:2] == "00" || s[55] != '-')) || s[:2] == "ff" {
+	badSuffix := len(s) > 55 && (s[:2] == "00" || s[55] != '-')
+	if len(s) < 55 || s[2] != '-' || s[35] != '-' || s[52] != '-' || badSuffix || s[:2] == "ff" {
 		return parent{}, false
 	}
 	flags, err := hex.DecodeString(s[53:55])

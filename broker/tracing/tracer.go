@@ -64,7 +64,8 @@ type Tracer struct {
 // ParseEndpoint returns an endpoint's address and whether it uses TLS.
 func ParseEndpoint(endpoint string) (address string, secure bool, err error) {
 	u, err := url.Parse(endpoint)
-	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") || (u.Path != "" && u.Path != "/") {
+	isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
+	if !isHTTP || u.Host == "" || (u.Path != "" && u.Path != "/") {
 		return "", false, fmt.Errorf("invalid OTLP endpoint %q: use http://host:4317 or https://host:4317", endpoint)
 	}
 	if u.Port() == "" {

@@ -323,7 +323,8 @@ func (l *Log) Latency() time.Duration { return 0 }
 // The caller holds mu.
 func (l *Log) maybeSweep(more uint64) {
 	much := l.kept >= sweepBytes && ((l.moved >= sweepBytes && l.moved >= l.kept/2) || l.settled > l.live/2)
-	if much || (l.kept+more > l.limit && l.settled > 0 && (l.settled > l.live/8 || !time.Now().Before(l.rested))) {
+	pressured := l.kept+more > l.limit && l.settled > 0
+	if much || (pressured && (l.settled > l.live/8 || !time.Now().Before(l.rested))) {
 		l.sweep()
 	}
 }

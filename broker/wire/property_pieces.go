@@ -15,7 +15,7 @@ type PropertyPieces struct {
 	flags      PropertyFlags
 	before     []byte // content type and encoding
 	between    []byte // delivery mode to correlation id
-	behindThem []byte // message id to cluster id
+	trailing   []byte // message id to cluster id
 	hadHeaders bool   // a headers table was present, even if empty
 }
 
@@ -64,7 +64,7 @@ func SplitProperties(raw []byte) (PropertyPieces, error) {
 	if p.flags&HasExpiration != 0 {
 		p.Expiration = take(texts(HasExpiration))
 	}
-	p.behindThem = rest
+	p.trailing = rest
 	return p, nil
 }
 
@@ -95,7 +95,7 @@ func (p *PropertyPieces) Join(dst []byte) ([]byte, error) {
 	dst = append(dst, p.between...)
 	dst = append(dst, p.ReplyTo...)
 	dst = append(dst, p.Expiration...)
-	return append(dst, p.behindThem...), nil
+	return append(dst, p.trailing...), nil
 }
 
 // SetHeader replaces a header's value in place, or appends the header. value includes the type tag.

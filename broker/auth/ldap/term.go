@@ -120,7 +120,8 @@ func (r *reader) term() (any, error) {
 }
 
 func isAtomChar(c byte) bool {
-	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' || c == '@'
+	letter := (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')
+	return letter || (c >= '0' && c <= '9') || c == '_' || c == '@'
 }
 
 // items reads comma-separated terms up to the closing delimiter.

@@ -90,7 +90,10 @@ func (k *keys) find(ctx context.Context, id string) (any, error) {
 		return nil, ctx.Err()
 	}
 	key, fetched := k.cached(id) // another goroutine may have fetched it meanwhile
-	if (key != nil && time.Since(fetched) < keysAge) || !k.mayFetch() {
+	if key != nil && time.Since(fetched) < keysAge {
+		return key, nil
+	}
+	if !k.mayFetch() {
 		return key, missing(key, id)
 	}
 	// Finish the fetch even if this caller cancels, because other logins need the keys too.

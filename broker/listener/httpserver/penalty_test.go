@@ -39,8 +39,11 @@ func TestPenaltyDoesNotCountAgainstTheConnectionLimit(t *testing.T) {
 			r, err := client.Get("http://n:80" + path)
 			if err != nil {
 				t.Error(err)
-			} else if r.Body.Close(); r.StatusCode != want {
-				t.Errorf("%s: %s", path, r.Status)
+			} else {
+				r.Body.Close()
+				if r.StatusCode != want {
+					t.Errorf("%s: %s", path, r.Status)
+				}
 			}
 			took <- time.Since(begin)
 		}

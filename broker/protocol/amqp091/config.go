@@ -63,7 +63,8 @@ func (c Config) Validate() error {
 		}
 	}
 	check(c.FrameMax >= wire.FrameMinSize && c.FrameMax <= 64<<20, "frame max %d is not in %d..%d", c.FrameMax, wire.FrameMinSize, 64<<20)
-	check(c.InitialFrameMax >= wire.FrameMinSize && c.InitialFrameMax <= c.FrameMax, "initial frame max %d is not in %d..%d", c.InitialFrameMax, wire.FrameMinSize, c.FrameMax)
+	check(c.InitialFrameMax >= wire.FrameMinSize && c.InitialFrameMax <= c.FrameMax,
+		"initial frame max %d is not in %d..%d", c.InitialFrameMax, wire.FrameMinSize, c.FrameMax)
 	check(c.Heartbeat <= maxHeartbeat, "heartbeat %v is above %v", c.Heartbeat, maxHeartbeat)
 	check(c.Prefetch >= 0 && c.Prefetch <= math.MaxUint16, "prefetch %d is not in 0..%d", c.Prefetch, math.MaxUint16)
 	check(c.CloseTimeout > 0, "close timeout %v is not positive", c.CloseTimeout)

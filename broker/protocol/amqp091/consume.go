@@ -37,7 +37,8 @@ func (ch *channel) consume(ctx context.Context, m *wire.BasicConsume) error {
 		return protocolError(wire.NotImplemented, "queue '%s' in vhost '%s' does not support global qos", s.Queue.Name, s.Queue.VHost)
 	}
 	if s.Browse && !s.NoAck && ch.shared.limit > 0 {
-		return protocolError(wire.NotImplemented, "a browser of queue '%s' in vhost '%s' does not support global qos; set a prefetch per consumer", s.Queue.Name, s.Queue.VHost)
+		return protocolError(wire.NotImplemented, "a browser of queue '%s' in vhost '%s' does not support global qos; set a prefetch per consumer",
+			s.Queue.Name, s.Queue.VHost)
 	}
 	k := &consumer{Subscriber: s, subscription: ch.newSubscription(&s.Source), gated: s.NoAck && s.Type != stats.Quorum && !s.Replies}
 	k.subscription.consumer = k

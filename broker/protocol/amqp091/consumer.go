@@ -48,7 +48,7 @@ func (k *consumer) Deliver(ds []leader.Delivery) {
 	for i := range ds {
 		switch {
 		case k.ended && (k.NoAck || k.sub == nil): // the subscription is about to end
-		case k.ended || k.refusing || (k.full() && len(k.waiting) == 0 && k.flowing()):
+		case k.ended, k.refusing, k.full() && len(k.waiting) == 0 && k.flowing():
 			k.refusing = true
 			fallthrough
 		case k.ch.paused && k.started && k.pool != nil && !k.grouped && len(k.waiting) == 0:

@@ -37,7 +37,8 @@ var basicPublish wire.Method = (*wire.BasicPublish)(nil)
 func (c *content) unexpected() error {
 	switch c.state {
 	case contentHeader:
-		return causedBy(basicPublish, protocolError(wire.UnexpectedFrame, "expected content header for class %d, got non content header frame instead", wire.ClassBasic))
+		return causedBy(basicPublish,
+			protocolError(wire.UnexpectedFrame, "expected content header for class %d, got non content header frame instead", wire.ClassBasic))
 	case contentBody:
 		return causedBy(basicPublish, protocolError(wire.UnexpectedFrame, "expected content body, got non content body frame instead"))
 	default:

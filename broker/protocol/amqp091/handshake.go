@@ -26,8 +26,10 @@ func (c *conn) handshake(ctx context.Context, socket *listener.Conn, greeting [8
 		return errors.Join(fmt.Errorf("protocol header % x: %s", greeting, cause), err)
 	}
 	err := c.negotiate(ctx, socket)
-	if e, ok := errors.AsType[*wire.Error](err); ok && c.writeRefusal(e) == nil {
-		c.awaitCloseOk()
+	if e, ok := errors.AsType[*wire.Error](err); ok {
+		if err := c.writeRefusal(e); err == nil {
+			c.awaitCloseOk()
+		}
 	}
 	return err
 }

@@ -77,7 +77,8 @@ func (ch *channel) queueName(name string) (string, error) {
 	return ch.lastQueue, nil
 }
 
-func (ch *channel) changeBinding(ctx context.Context, change func(context.Context, topology.Binding) error, queue, exchange, key string, args wire.Table) error {
+func (ch *channel) changeBinding(ctx context.Context, change func(context.Context, topology.Binding) error,
+	queue, exchange, key string, args wire.Table) error {
 	name, err := ch.queueName(queue)
 	if err != nil {
 		return err

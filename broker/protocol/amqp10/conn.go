@@ -129,7 +129,8 @@ func (c *conn) read(ctx context.Context) error {
 		case err == socket.ErrIdle:
 			return connectionErrorf(wire10.ResourceLimitExceeded, "no frame received from the client for %v", c.input.socket.IdleTimeout)
 		case err == socket.ErrSlow:
-			return connectionErrorf(wire10.FramingError, "a frame is incomplete, and fewer than %d bytes of it have arrived in %v", socket.PacketProgress, socket.PacketTimeout)
+			return connectionErrorf(wire10.FramingError, "a frame is incomplete, and fewer than %d bytes of it have arrived in %v",
+				socket.PacketProgress, socket.PacketTimeout)
 		case err != nil || closed:
 			return err
 		}

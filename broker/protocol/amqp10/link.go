@@ -80,8 +80,9 @@ func (s *session) attach(ctx context.Context, a *wire10.Attach, frameBytes int) 
 	case s.links[a.Handle] != nil:
 		return sessionErrorf(wire10.HandleInUse, "link handle %d is already in use", a.Handle)
 	case excess > 0 && excess+s.c.excessAttachBytes() > maxExcessAttachBytes: // a refused link would keep its attach too
-		return sessionErrorf(wire10.ResourceLimitExceeded, "the filters and properties of the connection's links need more than %d bytes of memory, not counting %d for each link; "+
-			"use shorter filters and properties, or more connections", maxExcessAttachBytes, smallAttachBytes)
+		return sessionErrorf(wire10.ResourceLimitExceeded,
+			"the filters and properties of the connection's links need more than %d bytes of memory, not counting %d for each link; "+
+				"use shorter filters and properties, or more connections", maxExcessAttachBytes, smallAttachBytes)
 	}
 	l := s.newLink(a)
 	l.excessBytes = excess

@@ -44,7 +44,9 @@ func (b *outbox) offer(m *convert.Message, now time.Time) bool {
 		c.client.CountUnsent(stats.UnsentTooLarge)
 		return false
 	}
-	if limit := c.server.cfg.MailboxSoftLimit; l.bytes > maxBacklogBytes || (limit > 0 && l.messages >= limit && b.running && now.Sub(l.progressed) > busyAfter) {
+	limit := c.server.cfg.MailboxSoftLimit
+	stalled := limit > 0 && l.messages >= limit && b.running && now.Sub(l.progressed) > busyAfter
+	if l.bytes > maxBacklogBytes || stalled {
 		c.server.node.Stats.AddDeadLetters(stats.MQTTQoS0, stats.Disabled, stats.MaxLen, 1)
 		if l.dropped == 0 {
 			c.server.dropLog.Log(c.client.Logger(), "dropping QoS 0 messages for an MQTT client that reads too slowly", "client_id", c.key.ClientID)

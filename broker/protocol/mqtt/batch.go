@@ -41,7 +41,8 @@ func (c *conn) stage(ctx context.Context, in *incoming) error {
 			return c.reject(in, err)
 		}
 		if _, scheduled := c.publisher.publication.Message.Extensions.Get(queue.ExtensionSchedule); scheduled {
-			return packet.Errorf(packet.ImplementationSpecificError, "a retained message cannot have x-deliver-at, because new subscribers would receive it before it is due")
+			return packet.Errorf(packet.ImplementationSpecificError,
+				"a retained message cannot have x-deliver-at, because new subscribers would receive it before it is due")
 		}
 	}
 	b := c.openBatch()

@@ -79,7 +79,8 @@ func (in *input) read(ctx context.Context) error {
 	in.data = in.data[:len(in.data)+n]
 	in.busy = len(in.data) == cap(in.data)
 	if errors.Is(err, socket.ErrSlow) {
-		return packet.Errorf(packet.KeepAliveTimeout, "a packet is incomplete, and fewer than %d bytes of it have arrived in %v", socket.PacketProgress, socket.PacketTimeout)
+		return packet.Errorf(packet.KeepAliveTimeout, "a packet is incomplete, and fewer than %d bytes of it have arrived in %v",
+			socket.PacketProgress, socket.PacketTimeout)
 	}
 	if err != nil && !errors.Is(err, socket.ErrIdle) && ctx.Err() == nil {
 		return fmt.Errorf("%w: %w", errSocket, err)

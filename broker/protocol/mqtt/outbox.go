@@ -101,7 +101,11 @@ func (b *outbox) pump() {
 	if b.closed {
 		return
 	}
-	if b.running && b.backlog.sendRetained(b) {
+	retainedSent := false
+	if b.running {
+		retainedSent = b.backlog.sendRetained(b)
+	}
+	if retainedSent {
 		for idle := 0; idle < len(b.sources) && b.hasRoom(); idle++ {
 			b.turn = (b.turn + 1) % len(b.sources)
 			if b.sources[b.turn].sendNext() {

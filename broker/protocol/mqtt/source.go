@@ -63,7 +63,10 @@ func (c *conn) newSource(ctx context.Context, name string, o core.ConsumeOptions
 // add starts a source. If wait is set, it tries to attach before it returns. Further attempts run in the background,
 // so the client can publish and ping meanwhile.
 func (b *outbox) add(ctx context.Context, s *source, wait bool) {
-	attached := wait && s.tryAttach(ctx) == nil
+	attached := false
+	if wait {
+		attached = s.tryAttach(ctx) == nil
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.sources = append(b.sources, s)

@@ -128,10 +128,14 @@ func TestClientThatDoesNotRead(t *testing.T) {
 			if n := r.ready("q"); n < 30 {
 				t.Errorf("only %d of 50 messages stayed in the queue", n)
 			}
-			if began := time.Now(); !shutdown {
+			if !shutdown {
 				time.Sleep(31 * time.Second)
-			} else if r.stop(); time.Since(began) > 2*lastFramesTimeout {
-				t.Errorf("the shutdown took %v of virtual time", time.Since(began))
+			} else {
+				began := time.Now()
+				r.stop()
+				if time.Since(began) > 2*lastFramesTimeout {
+					t.Errorf("the shutdown took %v of virtual time", time.Since(began))
+				}
 			}
 			if n := r.ready("q"); n != 50 {
 				t.Errorf("%d of 50 messages are back in the queue", n)

@@ -39,7 +39,8 @@ func ParseAllowList(text string) (list AllowList, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if entry != "*" && (j.Local == "" || j.Resource != "" || strings.Contains(j.Domain, "*") || (j.Local != "*" && strings.Contains(j.Local, "*"))) {
+		badWildcard := strings.Contains(j.Domain, "*") || (j.Local != "*" && strings.Contains(j.Local, "*"))
+		if entry != "*" && (j.Local == "" || j.Resource != "" || badWildcard) {
 			return nil, fmt.Errorf("invalid entry %q; use user@domain, *@domain or *", entry)
 		}
 		list = append(list, j.String())

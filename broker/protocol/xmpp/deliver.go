@@ -104,7 +104,8 @@ func (e *encoder) encodeDelivery(out *socket.Output, o *output) {
 	out.B = m.Append(out.B)
 	if max(len(out.B)-start, o.bodyBytes) > c.cfg.MaxStanzaSize {
 		// The server would close the stream, again after every redelivery.
-		c.client.Logger().Warn("message rejected: its stanza is larger than xmpp.max_stanza_size", "queue", d.Consumer.Queue.Name, "bytes", o.bodyBytes, "limit", c.cfg.MaxStanzaSize)
+		c.client.Logger().Warn("message rejected: its stanza is larger than xmpp.max_stanza_size",
+			"queue", d.Consumer.Queue.Name, "bytes", o.bodyBytes, "limit", c.cfg.MaxStanzaSize)
 		notice := fmt.Sprintf("A message of %d bytes was not delivered, because stanzas are limited to %d bytes.", o.bodyBytes, c.cfg.MaxStanzaSize)
 		m.Children = []*stanza.Element{stanza.NewText("", "body", notice), stanza.New(nsWarren, "undelivered")}
 		out.B, outcome = m.Append(out.B[:start]), leader.Reject

@@ -19,7 +19,8 @@ func (c *conn) handleIQ(ctx context.Context, env *envelope, e *stanza.Element) e
 	if err := c.checkSender(env.from); err != nil && !c.cfg.Commanders.allows(env.from) {
 		return err
 	}
-	if env.kind != "get" || len(e.Children) != 1 || e.Children[0].Name != "query" || (e.Children[0].Space != nsDiscoInfo && e.Children[0].Space != nsDiscoItems) {
+	isQuery := env.kind == "get" && len(e.Children) == 1 && e.Children[0].Name == "query"
+	if !isQuery || (e.Children[0].Space != nsDiscoInfo && e.Children[0].Space != nsDiscoItems) {
 		return errorf("cancel", "feature-not-implemented", "the gateway answers only service discovery queries")
 	}
 	query := e.Children[0]

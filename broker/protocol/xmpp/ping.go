@@ -33,7 +33,11 @@ func (p *pings) idle() bool { return p.id == "" && !p.wanted }
 
 func (c *conn) pingIfNeeded() {
 	p := &c.pings
-	if p.id != "" || (!p.wanted && len(p.stopped) == 0 && !c.encoder.needsPing() && (len(c.unprobed) == 0 || c.closing)) {
+	if p.id != "" {
+		return
+	}
+	probing := len(c.unprobed) > 0 && !c.closing
+	if !p.wanted && len(p.stopped) == 0 && !c.encoder.needsPing() && !probing {
 		return
 	}
 	c.probeSome()

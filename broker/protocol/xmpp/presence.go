@@ -108,7 +108,8 @@ func (c *conn) setAvailable(ctx context.Context, from stanza.JID, exchange strin
 	s := c.online[user]
 	if s == nil {
 		if len(c.online) >= c.cfg.MaxOnline {
-			return errorf("wait", "resource-constraint", "%d subscribers are online, which is the limit (xmpp.max_online_subscribers); your messages stay queued", len(c.online))
+			return errorf("wait", "resource-constraint",
+				"%d subscribers are online, which is the limit (xmpp.max_online_subscribers); your messages stay queued", len(c.online))
 		}
 		s = &subscriber{jid: user, resources: make(map[string]*resource)}
 		c.online[user] = s

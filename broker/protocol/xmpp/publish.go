@@ -118,7 +118,8 @@ func (ps *publishes) Confirmed(tags []uint64, err error) {
 func (ps *publishes) respond(p *publish, err error) {
 	switch {
 	case err != nil:
-		ps.c.refuse(&p.envelope, errorf("wait", "resource-constraint", "the message was not confirmed: a destination queue is full or unavailable; send it again later"))
+		ps.c.refuse(&p.envelope, errorf("wait", "resource-constraint",
+			"the message was not confirmed: a destination queue is full or unavailable; send it again later"))
 	case p.unroutable:
 		ps.c.refuse(&p.envelope, errorf("wait", "recipient-unavailable", "the message was dropped: no queue is bound to this exchange and routing key"))
 	case p.wantsReceipt && p.id != "":

@@ -91,7 +91,8 @@ func (c *conn) checkSubscription(ctx context.Context, user stanza.JID, exchange,
 	if err := c.session.CheckExchange(ctx, exchange); err != nil {
 		return err
 	}
-	if err := core.CheckBinding(c.client.Identity(), c.view, &topology.Binding{VHost: c.cfg.VHost, Source: exchange, Destination: name, RoutingKey: key}); err != nil {
+	if err := core.CheckBinding(c.client.Identity(), c.view,
+		&topology.Binding{VHost: c.cfg.VHost, Source: exchange, Destination: name, RoutingKey: key}); err != nil {
 		return err
 	}
 	if err := c.client.CheckQueueAccess(auth.Read, name); err != nil {
@@ -139,7 +140,8 @@ func (c *conn) unbind(ctx context.Context, user stanza.JID, exchange string, mat
 		if !matches(b.RoutingKey) {
 			continue
 		}
-		if err := c.session.Unbind(ctx, topology.Binding{Source: exchange, Destination: b.Destination, RoutingKey: b.RoutingKey, Arguments: b.Arguments}); err != nil {
+		if err := c.session.Unbind(ctx, topology.Binding{Source: exchange, Destination: b.Destination,
+			RoutingKey: b.RoutingKey, Arguments: b.Arguments}); err != nil {
 			return removed, err
 		}
 		removed++

@@ -27,7 +27,8 @@ func writeCodes(w *bytes.Buffer, s *spec) {
 		fmt.Fprintf(w, "case %s: return %q\n", goName(c.Name), strings.ToUpper(strings.ReplaceAll(c.Name, "-", "_")))
 	}
 	fmt.Fprint(w, "}\nreturn \"UNKNOWN\"\n}\n\n")
-	fmt.Fprint(w, "// Hard reports whether an error of this code closes the connection rather than the channel.\n// A code that the specification does not know is hard.\nfunc Hard(code uint16) bool {\nswitch code {\ncase ")
+	fmt.Fprint(w, "// Hard reports whether an error of this code closes the connection rather than the channel.\n"+
+		"// A code that the specification does not know is hard.\nfunc Hard(code uint16) bool {\nswitch code {\ncase ")
 	var soft []string
 	for _, c := range codes {
 		if c.Class != "hard-error" {
@@ -48,7 +49,8 @@ func writeMethods(w *bytes.Buffer, s *spec) {
 			fmt.Fprintf(w, "Key%s%s MethodKey = %d<<16 | %d\n", goName(c.Name), goName(m.Name), c.Index, m.Index)
 		}
 	}
-	fmt.Fprint(w, ")\n\n// newMethod returns an empty method, nil for a key that the specification does not know.\nfunc newMethod(key MethodKey) Method {\nswitch key {\n")
+	fmt.Fprint(w, ")\n\n// newMethod returns an empty method, nil for a key that the specification does not know.\n"+
+		"func newMethod(key MethodKey) Method {\nswitch key {\n")
 	for _, c := range s.Classes {
 		for _, m := range c.Methods {
 			name := goName(c.Name) + goName(m.Name)

@@ -47,14 +47,16 @@ func Durable(s *wire10.Source) *wire10.Source {
 
 // NoLocal adds the no-local filter to a source.
 func NoLocal(s *wire10.Source) *wire10.Source {
-	s.Filter = append(s.Filter, wire10.Entry{Key: wire10.Symbol("no-local"), Value: wire10.Described{Descriptor: uint64(0x468C00000003), Value: "NoLocalFilter{}"}})
+	s.Filter = append(s.Filter, wire10.Entry{Key: wire10.Symbol("no-local"),
+		Value: wire10.Described{Descriptor: uint64(0x468C00000003), Value: "NoLocalFilter{}"}})
 	return s
 }
 
 // JMSMessage returns a persistent message whose body and JMSType are the given text.
 func JMSMessage(text, to string, annotations ...wire10.Entry) []byte {
 	b := (&wire10.Header{Durable: true}).Append(nil)
-	b = wire10.AppendValue(wire10.AppendDescriptor(b, wire10.CodeMessageAnnotations), append(wire10.Map{{Key: wire10.Symbol("x-opt-jms-msg-type"), Value: int8(3)}}, annotations...))
+	b = wire10.AppendValue(wire10.AppendDescriptor(b, wire10.CodeMessageAnnotations),
+		append(wire10.Map{{Key: wire10.Symbol("x-opt-jms-msg-type"), Value: int8(3)}}, annotations...))
 	b = wire10.AppendValue(wire10.AppendDescriptor(b, wire10.CodeProperties), wire10.List{"ID:" + text, nil, to, text})
 	return append(b, Data(text)...)
 }

@@ -41,7 +41,8 @@ func (e *Encoder) Encode(m *Message, now time.Time) (*queue.Message, error) {
 	if m.Topic != e.topic {
 		key, blind = e.RoutingKey(m.Topic), nil
 		if max(len(key), len(m.Topic)) > topicfilter.MaxLength {
-			return nil, packet.Errorf(packet.TopicNameInvalid, "topic %.64q is too long; the limit for a topic and its routing key is %d bytes", m.Topic, topicfilter.MaxLength)
+			return nil, packet.Errorf(packet.TopicNameInvalid,
+				"topic %.64q is too long; the limit for a topic and its routing key is %d bytes", m.Topic, topicfilter.MaxLength)
 		}
 		if strings.Contains(m.Topic, ".") {
 			if second := e.BindingKey(m.Topic); second != key {

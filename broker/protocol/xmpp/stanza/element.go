@@ -134,7 +134,8 @@ func appendEscaped(dst []byte, s string, attribute bool) []byte {
 }
 
 func isForbidden(r rune) bool {
-	return (r < ' ' && r != '\t' && r != '\n' && r != '\r') || r == 0xFFFE || r == 0xFFFF
+	control := r < ' ' && r != '\t' && r != '\n' && r != '\r'
+	return control || r == 0xFFFE || r == 0xFFFF
 }
 
 // IsText reports whether XML can carry s.

@@ -25,7 +25,7 @@ func ParseJID(s string) (JID, error) {
 		local, domain = "", bare
 	}
 	switch {
-	case domain == "" || (hasLocal && local == "") || (hasResource && resource == ""):
+	case domain == "", hasLocal && local == "", hasResource && resource == "":
 		return JID{}, fmt.Errorf("address %.100q has an empty part; use user@domain", s)
 	case max(len(local), len(domain), len(resource)) > maxPartBytes:
 		return JID{}, fmt.Errorf("address %.100q has a part of more than %d bytes", s, maxPartBytes)
