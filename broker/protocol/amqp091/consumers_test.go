@@ -1,7 +1,6 @@
 package amqp091_test
 
 import (
-	"net"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/core"
@@ -12,10 +11,7 @@ import (
 
 // Consumers are listed with their requested options until they end (compatibility row H21).
 func TestH21ConsumersAreListed(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := amqptest.Listen(t)
 	l, stop := amqptest.Run(t, ln, amqptest.NewConfig(coretest.New(t)))
 	t.Cleanup(stop)
 	c := amqptest.Open(t, ln.Addr().String())

@@ -1,7 +1,6 @@
 package amqp091_test
 
 import (
-	"net"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/core/coretest"
@@ -82,10 +81,7 @@ func TestClientActivityIsCounted(t *testing.T) {
 
 // A queue's publishers are the channels that have published to it and are still open.
 func TestPublishersOfAQueue(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := amqptest.Listen(t)
 	b := coretest.New(t)
 	l, stop := amqptest.Run(t, ln, amqptest.NewConfig(b))
 	defer stop()

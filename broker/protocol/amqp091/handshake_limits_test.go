@@ -63,8 +63,7 @@ func TestA8StalledHandshakesDoNotLockOutClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := amqptest.NewConfig(coretest.New(t))
 		cfg.MaxHandshakes = 10
-		ln := newPipeListener()
-		l, stop := amqptest.Run(t, ln, cfg)
+		ln, l, stop := servePipes(t, cfg)
 		defer stop()
 		ctx, cancel := context.WithCancel(t.Context())
 		var attack sync.WaitGroup
@@ -100,8 +99,7 @@ func TestUnauthenticatedClientsAreLimitedPerAddress(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				cfg := amqptest.NewConfig(coretest.New(t))
 				cfg.MaxHandshakesPerAddress, cfg.Proxy.On, cfg.Stats = 2, proxy, new(stats.Node)
-				ln := newPipeListener()
-				_, stop := amqptest.Run(t, ln, cfg)
+				ln, _, stop := servePipes(t, cfg)
 				defer stop()
 				port := 0
 				client := func(ip string) *amqptest.Client {
@@ -147,8 +145,7 @@ func TestPasswordGuessingDoesNotDelayOtherAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := amqptest.NewConfig(coretest.New(t))
 		cfg.MaxHandshakes = 8
-		ln := newPipeListener()
-		_, stop := amqptest.Run(t, ln, cfg)
+		ln, _, stop := servePipes(t, cfg)
 		defer stop()
 		begin := time.Now()
 		for port := range 10 {
@@ -178,10 +175,7 @@ func TestConnectionBurstIsAdmitted(t *testing.T) {
 // (compatibility row B23).
 func TestB23ProxyProtocol(t *testing.T) {
 	ca := tlstest.NewCA(t)
-	secure, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	secure := amqptest.Listen(t)
 	_, address := start(t, func(c *amqptest.Config) {
 		c.Proxy, c.LoginPenalty = listener.ProxyProtocol{On: true}, time.Millisecond
 		c.TLSListen, c.TLS = secure, &tls.Config{Certificates: []tls.Certificate{ca.Sign(t, "server")}}
@@ -233,8 +227,7 @@ func TestConnectionBurstIsAdmittedOnASlowNode(t *testing.T) {
 		cfg := amqptest.NewConfig(coretest.New(t))
 		cfg.MaxHandshakes = 4
 		cfg.Authenticator = slowly{cfg.Authenticator}
-		ln := newPipeListener()
-		l, stop := amqptest.Run(t, ln, cfg)
+		ln, l, stop := servePipes(t, cfg)
 		defer stop()
 		var storm sync.WaitGroup
 		for port := range 20 {
@@ -265,8 +258,7 @@ func TestSlowClientKeepsItsSlotWhileOthersLogIn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := amqptest.NewConfig(coretest.New(t))
 		cfg.MaxHandshakes = 4
-		ln := newPipeListener()
-		_, stop := amqptest.Run(t, ln, cfg)
+		ln, _, stop := servePipes(t, cfg)
 		defer stop()
 		enter := func(port int, pause time.Duration) {
 			c := amqptest.NewClient(t, ln.dialFrom("192.0.2.1", port))

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/core/coretest"
 	"github.com/warrenmq/warren/broker/protocol/amqp091/amqptest"
 	"github.com/warrenmq/warren/broker/topology"
@@ -41,8 +42,7 @@ func TestA7ProtocolHeader(t *testing.T) {
 // A client that does not finish the handshake in time is disconnected (compatibility row A8).
 func TestA8HandshakeTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ln := newPipeListener()
-		_, stop := amqptest.Run(t, ln, amqptest.NewConfig(coretest.New(t)))
+		ln, _, stop := servePipes(t, amqptest.NewConfig(coretest.New(t)))
 		defer stop()
 		begin := time.Now()
 		silent, started := amqptest.NewClient(t, ln.dial()), amqptest.NewClient(t, ln.dial())
@@ -82,8 +82,7 @@ func TestA9FrameEnd(t *testing.T) {
 func TestA11Heartbeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := coretest.New(t)
-		ln := newPipeListener()
-		_, stop := amqptest.Run(t, ln, amqptest.NewConfig(b))
+		ln, _, stop := servePipes(t, amqptest.NewConfig(b))
 		defer stop()
 		nc := ln.dial()
 		c := amqptest.NewClient(t, nc)
@@ -114,8 +113,7 @@ func TestA11Heartbeats(t *testing.T) {
 func TestA11HeartbeatsKeepAlive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := coretest.New(t)
-		ln := newPipeListener()
-		_, stop := amqptest.Run(t, ln, amqptest.NewConfig(b))
+		ln, _, stop := servePipes(t, amqptest.NewConfig(b))
 		defer stop()
 		c := amqptest.NewClient(t, ln.dial())
 		c.Login(amqptest.DefaultStartOk())
@@ -198,8 +196,7 @@ func TestB5FailedLoginsAreDelayed(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				cfg := amqptest.NewConfig(coretest.New(t))
 				cfg.MaxHandshakes = 1
-				ln := newPipeListener()
-				_, stop := amqptest.Run(t, ln, cfg)
+				ln, _, stop := servePipes(t, cfg)
 				defer stop()
 				c := amqptest.NewClient(t, ln.dial())
 				c.Write([]byte(wire.ProtocolHeader))
@@ -343,8 +340,7 @@ func TestB19UpdateSecret(t *testing.T) {
 // On shutdown, clients get connection.close and are disconnected if they do not reply (compatibility row B20).
 func TestB20Shutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ln := newPipeListener()
-		l, stop := amqptest.Run(t, ln, amqptest.NewConfig(coretest.New(t)))
+		ln, l, stop := servePipes(t, amqptest.NewConfig(coretest.New(t)))
 		open := func() *amqptest.Client {
 			c := amqptest.NewClient(t, ln.dial())
 			c.Login(amqptest.DefaultStartOk())
@@ -403,6 +399,13 @@ func TestB21WrongState(t *testing.T) {
 		c.Send(early.channel, early.m)
 		c.ExpectClose(early.code, early.text)
 	}
+}
+
+// servePipes runs a server on a new pipeListener until stop is called.
+func servePipes(t *testing.T, cfg amqptest.Config) (ln *pipeListener, b *core.Broker, stop func()) {
+	ln = newPipeListener()
+	b, stop = amqptest.Run(t, ln, cfg)
+	return ln, b, stop
 }
 
 // pipeListener is a listener built on net.Pipe, which works with synctest.

@@ -31,8 +31,7 @@ func (l *pipeListener) dialSocket(t *testing.T) *amqptest.Client {
 
 func withSockets(t *testing.T, f func(t *testing.T, ln *pipeListener, l *core.Broker, stop func())) {
 	synctest.Test(t, func(t *testing.T) {
-		ln := newPipeListener()
-		l, stop := amqptest.Run(t, ln, amqptest.NewConfig(coretest.New(t)))
+		ln, l, stop := servePipes(t, amqptest.NewConfig(coretest.New(t)))
 		defer stop()
 		f(t, ln, l, stop)
 	})

@@ -205,8 +205,7 @@ func TestG15ShutdownUnblocksPublishers(t *testing.T) {
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	ln := newPipeListener()
-	_, stop := amqptest.Run(t, ln, amqptest.NewConfig(b))
+	ln, _, stop := servePipes(t, amqptest.NewConfig(b))
 	c := amqptest.NewClient(t, ln.dial())
 	c.Login(amqptest.DefaultStartOk())
 	c.OpenVHost("/")

@@ -1,7 +1,6 @@
 package amqp091_test
 
 import (
-	"net"
 	"testing"
 
 	"github.com/warrenmq/warren/broker/core/coretest"
@@ -12,10 +11,7 @@ import (
 // A consumer is canceled when its user loses read permission on the queue (compatibility row K14).
 func TestK14ConsumersEndWithTheirPermission(t *testing.T) {
 	b := coretest.New(t)
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := amqptest.Listen(t)
 	l, stop := amqptest.Run(t, ln, amqptest.NewConfig(b))
 	t.Cleanup(stop)
 	c, plain := amqptest.Open(t, ln.Addr().String()), amqptest.Dial(t, ln.Addr().String())

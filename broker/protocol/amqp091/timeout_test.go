@@ -139,8 +139,7 @@ func TestH11PrecedenceAndChannelClose(t *testing.T) {
 func TestA11ConsumerTimeoutsDoNotMaskMissedHeartbeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := coretest.New(t)
-		ln := newPipeListener()
-		l, stop := amqptest.Run(t, ln, amqptest.NewConfig(b))
+		ln, l, stop := servePipes(t, amqptest.NewConfig(b))
 		defer stop()
 		c := amqptest.NewClient(t, ln.dial())
 		c.Login(amqptest.DefaultStartOk())

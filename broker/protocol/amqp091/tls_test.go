@@ -3,7 +3,6 @@ package amqp091_test
 import (
 	"crypto/tls"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -30,13 +29,8 @@ func serveTLS(t *testing.T, ca *tlstest.CA, want tlsfiles.ClientCerts) (l *core.
 	if cfg.TLS, err = files.Config(); err != nil {
 		t.Fatal(err)
 	}
-	if cfg.TLSListen, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
-		t.Fatal(err)
-	}
-	plain, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	cfg.TLSListen = amqptest.Listen(t)
+	plain := amqptest.Listen(t)
 	l, stop := amqptest.Run(t, plain, cfg)
 	t.Cleanup(stop)
 	amqptest.Open(t, plain.Addr().String()).Channel(1) // both ports are open
