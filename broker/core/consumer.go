@@ -156,7 +156,8 @@ func (k *Consumer) abort(reason error) {
 	if active := k.end(); k.cancelErr != nil || (!active && !errors.Is(reason, ErrAckTimeout)) {
 		return
 	}
-	if k.cancelErr = reason; k.started {
+	k.cancelErr = reason
+	if k.started {
 		k.sink.Cancelled(k, reason)
 	}
 }

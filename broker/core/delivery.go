@@ -29,7 +29,8 @@ func (d *Delivery) Discard() { d.Consumer.returnBytes(d.cost) }
 func (k *Consumer) returnBytes(bytes int64) {
 	k.mu.Lock()
 	k.written += bytes
-	if bytes = 0; k.written >= k.Window/4 && !k.ended {
+	bytes = 0
+	if k.written >= k.Window/4 && !k.ended {
 		bytes, k.written = k.written, 0
 	}
 	k.mu.Unlock()

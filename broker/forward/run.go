@@ -164,7 +164,8 @@ func (f *forwarder) loop(ctx, work context.Context, wg *sync.WaitGroup) error {
 		case <-idleDue:
 			idleDue, checked = nil, f.checkFinished(work, wg)
 		case c := <-checked:
-			if checked = nil; !f.canceled { // otherwise the source may have been inspected without this consumer
+			checked = nil
+			if !f.canceled { // otherwise the source may have been inspected without this consumer
 				f.finished, err = c.finished, c.err
 			}
 		case <-sendDue:

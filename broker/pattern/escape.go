@@ -144,7 +144,8 @@ func (p *parser) property(negated bool) (member, error) {
 	var name string
 	if p.take("{") {
 		negated = negated != p.take("^")
-		if name = p.takeRun(spans('}', '}').not(), len(p.s)); !p.take("}") {
+		name = p.takeRun(spans('}', '}').not(), len(p.s))
+		if !p.take("}") {
 			return member{}, p.fault(`malformed \P or \p sequence`)
 		}
 	} else {

@@ -267,7 +267,8 @@ func (p *parser) quantifier() (least, most int, found bool, err error) {
 		return 0, 0, false, nil
 	}
 	least, found = p.number()
-	if most = least; p.take(",") {
+	most = least
+	if p.take(",") {
 		var bounded bool
 		if most, bounded = p.number(); !bounded {
 			most = unbounded

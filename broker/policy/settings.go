@@ -81,7 +81,8 @@ func Settings(base queue.Settings, args map[string]any, user, operator *Policy) 
 	s.DeliveryLimit = limit(deliveryLimit(value("delivery-limit"), kind))
 	s.Counting = counting(o.policy(deliveryCountSemantics).value)
 	s.Overflow = overflow(o.value("overflow", "x-overflow", resolvesFor(kind)["overflow"]))
-	if s.DeadLetterExchange, s.DeadLetters = value("dead-letter-exchange").value.(string); s.DeadLetters {
+	s.DeadLetterExchange, s.DeadLetters = value("dead-letter-exchange").value.(string)
+	if s.DeadLetters {
 		s.DeadLetterKey, s.HasDeadLetterKey = value("dead-letter-routing-key").value.(string)
 		// As in RabbitMQ, a drop-head queue must be able to free space, so its dead letters cannot wait.
 		s.DeadLettersWait = value("dead-letter-strategy").value == "at-least-once" && s.Overflow != queue.DropHead

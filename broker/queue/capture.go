@@ -80,7 +80,8 @@ func eachEncoded(chunks []encodedChunk, dead bool, visit func(c *chunk, number u
 			}
 			before = c.runs[0]
 			for number := before.first; number <= before.last(); number++ {
-				if number = c.nextIn(0, number); !visit(&c, number) {
+				number = c.nextIn(0, number)
+				if !visit(&c, number) {
 					return
 				}
 			}

@@ -134,7 +134,8 @@ func (s *State) modify(c Modify) Answer {
 			d = *old
 		}
 		if q.modified.bytes-len(d.Annotations)+len(c.Annotations) <= MaxQueueAnnotationBytes {
-			if applied = 1; len(c.Annotations) > 0 {
+			applied = 1
+			if len(c.Annotations) > 0 {
 				d.Annotations = c.Annotations
 			}
 		}

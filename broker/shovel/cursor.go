@@ -164,7 +164,8 @@ func (c *cursor) receiveFirst(ctx context.Context) ([]forward.Message, error) {
 		if err == nil && !c.noAck {
 			err = c.Source.Ack([]uint64{messages[0].Tag})
 		}
-		if messages = messages[1:]; len(messages) == 0 && err == nil {
+		messages = messages[1:]
+		if len(messages) == 0 && err == nil {
 			return c.Source.Receive(ctx)
 		}
 	}

@@ -90,7 +90,8 @@ func (s *Spiller) Run(ctx context.Context) error {
 		case <-wake:
 			s.spill()
 		case <-check:
-			if check = s.reclaim(); s.stalled.Load() {
+			check = s.reclaim()
+			if s.stalled.Load() {
 				s.spill()
 			}
 		}

@@ -113,7 +113,8 @@ func modifiedAnnotations(m wire10.Map) (annotations queue.Annotations, notBefore
 		}
 		if key == redeliveryTimeKey {
 			at, ok := entry.Value.(wire10.Timestamp)
-			if notBefore = int64(at); !ok {
+			notBefore = int64(at)
+			if !ok {
 				notBefore, ok = integerValue(entry.Value)
 			}
 			if !ok {

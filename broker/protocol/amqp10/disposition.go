@@ -74,7 +74,8 @@ func (s *session) answerDisposition(state wire10.DeliveryState) {
 		return
 	}
 	s.c.client.Flush() // the client may act on the response through another connection
-	if state = s.c.echo(state); len(applied) > 1 {
+	state = s.c.echo(state)
+	if len(applied) > 1 {
 		state = withoutDetails(state) // or one frame could cause thousands of large ones
 	}
 	s.mu.Lock()

@@ -182,7 +182,8 @@ func (s *session) appendQueuedLocked(dst []byte, b *batch, now time.Time) []byte
 			binary.BigEndian.PutUint64(q.tag[:], item.tag)
 			t.DeliveryID, t.DeliveryTag, t.MessageFormat = wire10.Some(uint32(s.deliveries-1)), q.tag[:], wire10.Some[uint32](0)
 		}
-		switch dst = s.appendTransferLocked(dst, &t); {
+		dst = s.appendTransferLocked(dst, &t)
+		switch {
 		case !t.More:
 			if item.delivery.Consumer != nil {
 				b.deliveries = append(b.deliveries, item.delivery)

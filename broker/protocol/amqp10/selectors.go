@@ -16,7 +16,8 @@ func applySelector(p *sourcePlan, value any) error {
 }
 
 func applySQLFilter(p *sourcePlan, value any) error {
-	if p.options.Filters.SQL, _ = value.(string); p.options.Filters.SQL == "" {
+	p.options.Filters.SQL, _ = value.(string)
+	if p.options.Filters.SQL == "" {
 		return linkErrorf(wire10.InvalidField, "a SQL filter must be a string that is not empty")
 	}
 	return p.checkFilters()

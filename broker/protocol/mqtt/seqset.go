@@ -41,7 +41,8 @@ func (s *seqSet) add(seq uint64) {
 	case extendsUpper:
 		r[i].First = seq
 	default:
-		if r = slices.Insert(r, i, queue.Range{First: seq, Last: seq}); len(r) > maxSeqRanges {
+		r = slices.Insert(r, i, queue.Range{First: seq, Last: seq})
+		if len(r) > maxSeqRanges {
 			r = slices.Delete(r, 0, 1)
 		}
 	}

@@ -103,7 +103,8 @@ func appendDestination(dst []byte, exchange, key string) []byte {
 	case "amq.topic":
 		dst = append(dst, "/topic"...)
 	default:
-		if dst = appendSegment(append(dst, "/exchange"...), exchange); key == "" {
+		dst = appendSegment(append(dst, "/exchange"...), exchange)
+		if key == "" {
 			return dst
 		}
 	}

@@ -57,7 +57,8 @@ func (c *conn) runCommand(ctx context.Context, words []string) (result string, e
 		return "", errUsage
 	}
 	exchange, err := parseName("exchange name", args[0])
-	switch args = args[1:]; {
+	args = args[1:]
+	switch {
 	case err != nil:
 		return "", err
 	case name == "list" && len(args) == 0:

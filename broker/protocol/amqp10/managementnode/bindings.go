@@ -24,7 +24,8 @@ func (r *request) bind(ctx context.Context, _ string) (int, any, error) {
 	}
 	_, hasSource := r.body.Lookup("source")
 	_, toQueue := r.body.Lookup("destination_queue")
-	if _, b.ToExchange = r.body.Lookup("destination_exchange"); !hasSource || toQueue == b.ToExchange {
+	_, b.ToExchange = r.body.Lookup("destination_exchange")
+	if !hasSource || toQueue == b.ToExchange {
 		return 0, nil, refuse(statusBadRequest, "a binding needs 'source', and either 'destination_queue' or 'destination_exchange'")
 	}
 	if err := checkBinding(&b); err != nil {

@@ -74,7 +74,8 @@ func (d *decoder) options(v Version) Options {
 func (s *Subscribe) Append(dst []byte, v Version) []byte {
 	b := s.Properties.appendTo(appendUint16(nil, s.ID), v)
 	for _, f := range s.Filters {
-		if b = appendField(b, f.Filter); s.Type == SUBSCRIBE {
+		b = appendField(b, f.Filter)
+		if s.Type == SUBSCRIBE {
 			b = append(b, byte(f.Options))
 		}
 	}
