@@ -5,8 +5,7 @@ import (
 	"fmt"
 )
 
-// sequence checks the order of records and counts them. Reader and Writer share it, so a Writer refuses what a
-// Reader would.
+// sequence checks the order of records and counts them. Reader and Writer share it, so they reject the same sequences.
 type sequence struct {
 	started bool
 	totals  Totals

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Broker holds what the clients of one node share. Any goroutine may call its methods.
+// Broker holds the state shared by the clients of one node. Any goroutine may call its methods.
 type Broker struct {
 	cfg Config
 

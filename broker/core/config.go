@@ -54,7 +54,7 @@ type Config struct {
 
 	Interceptors message.Interceptors
 
-	LoginPenalty   time.Duration // how long a client is kept after a refused login: 3 s
+	LoginPenalty   time.Duration // delay before closing after a failed login; default 3 s
 	WriteTimeout   time.Duration // for a write to a client that is not reading; default 30 s
 	CallTimeout    time.Duration // per call to Definitions or Queues; default 5 s
 	PublishTimeout time.Duration // until a publish that waits for the Lease fails: 30 s; negative: never

@@ -5,7 +5,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// tally holds what a session has done since the last Client.Flush, which adds it to the shared counters. A message
+// tally counts a session's activity since the last Client.Flush, which adds it to the shared counters. A message
 // therefore costs a few plain additions.
 type tally struct {
 	listed    bool // in Client.tallied

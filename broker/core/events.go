@@ -22,7 +22,7 @@ type Events interface {
 	ConsumerRemoved(c *Info, channel uint16, k *Subscriber)
 }
 
-// reportsEvents reports whether Config.Events wants to learn what the client does.
+// reportsEvents reports whether the client's activity is sent to Config.Events.
 func (c *Client) reportsEvents() bool {
 	return c.cfg.Events != nil && !c.Info.Internal && c.cfg.Events.Wanted()
 }

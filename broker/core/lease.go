@@ -20,7 +20,7 @@ func (standalone) AwaitVisible(context.Context) error                  { return 
 // without waiting. They have spent the timeout in the socket.
 const backlogTime = 250 * time.Millisecond
 
-// RequireLease precedes an operation whose response vouches for the definitions or permissions.
+// RequireLease precedes an operation whose response depends on up-to-date definitions or permissions.
 func (c *Client) RequireLease(ctx context.Context) error {
 	return c.awaitLease(ctx, c.cfg.Lease.Await)
 }

@@ -12,8 +12,8 @@ import (
 
 // Config holds the limits that apply before login. A zero value selects the default in its comment.
 type Config struct {
-	HandshakeTimeout time.Duration // from accept to the end of the login: 10 s
-	TLSTimeout       time.Duration // for the PROXY header, and for the TLS handshake: 5 s
+	HandshakeTimeout time.Duration // from accept to the end of the login; default 10 s
+	TLSTimeout       time.Duration // for the PROXY header, and for the TLS handshake; default 5 s
 
 	// MaxConnections is the node's connection limit: 50,000. It only sizes the pool of lingering
 	// sockets here. The front ends enforce it, because each protocol has its own refusal.

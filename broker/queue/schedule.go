@@ -173,7 +173,8 @@ func (s *schedule) setDue(r Range, due int64) uint64 {
 	})
 }
 
-// scheduleOrAppend is take for a section with due times. A message that is already due goes straight to the tail.
+// scheduleOrAppend stores the messages of a section with due times. A message that is already due goes straight to the
+// tail.
 func (q *Queue) scheduleOrAppend(m moment, l *load, i, j uint32) {
 	l.read()
 	q.appendUnless(m, l, i, j, func(k uint32) bool {

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// Until the trial level is on, a build that knows it keeps and writes what the lower levels do.
+// Until the trial level is enabled, a build that supports it stores the same data as the lower levels.
 func TestTheTrialLevelAddsNothingBeforeItIsOn(t *testing.T) {
 	var b Builder
 	s, seq := NewState(), uint64(0)

@@ -51,7 +51,7 @@ func (m *txModel) free(id ID, ranges []Range) (free []Range) {
 	return free
 }
 
-// other applies a command that is no step of a transaction.
+// other applies a command that is not part of a transaction.
 func (m *txModel) other(c Command, at time.Time) Answer {
 	switch o := c.(type) {
 	case Settle:

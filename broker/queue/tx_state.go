@@ -62,7 +62,7 @@ func (s *State) transact(m moment, c Tx) Answer {
 	return a
 }
 
-// advance drops what the coordinator no longer needs.
+// advance drops the records that the coordinator no longer needs.
 func (t *transactions) advance(c Tx) {
 	from := c.ID.Coordinator
 	for _, number := range c.Finished {

@@ -54,7 +54,7 @@ const (
 
 var names = [kinds]string{topology.MaxPublishRate, topology.MaxPublishByteRate, topology.MaxStoredBytes}
 
-// limits are a tenant's quotas. A negative value is no limit.
+// limits are a tenant's quotas. A negative value means unlimited.
 type limits [kinds]int64
 
 var unlimited = limits{-1, -1, -1}

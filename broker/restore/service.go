@@ -103,7 +103,7 @@ func (s *Service) Delete(ctx context.Context, r Request, deleted func(Name)) (Re
 }
 
 // Begin records in each queue that it is being restored, which completes a queue without messages. Messages that are
-// published afterwards are no conflict when the restore is resumed.
+// published afterwards do not count as a conflict when the restore is resumed.
 func (s *Service) Begin(ctx context.Context, r Request) (Report, error) {
 	return s.each(ctx, r, func(want Queue) (Status, error) {
 		q, err := s.findReplicated(want)

@@ -5,7 +5,7 @@ import "sync/atomic"
 // AMQP091 is the label of AMQP 0-9-1.
 const AMQP091 = "amqp091"
 
-// Protocol counts what the clients of one protocol do on a node.
+// Protocol counts the activity of one protocol's clients on a node.
 type Protocol struct {
 	messages [queueTypes]Messages
 

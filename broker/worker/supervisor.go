@@ -133,8 +133,8 @@ func (s *Supervisor) verify() bool {
 // reconcile starts and stops workers to match the assignments and the definitions. It reports whether any worker
 // should run on this node.
 func (s *Supervisor) reconcile() (active bool) {
-	// A lease vouches only for what is read after it was checked. The definitions are read last, so that they are
-	// at least as new as the assignments.
+	// A lease covers only the reads made after it was checked. The definitions are read last, so that they are at least
+	// as new as the assignments.
 	records := s.ownRecords()
 	workers, _ := s.catalog.current()
 	for key, r := range records {

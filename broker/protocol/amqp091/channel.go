@@ -18,7 +18,7 @@ type channel struct {
 
 	// Used only by the reader.
 	closing    bool // channel.close was sent, and frames are discarded until close-ok
-	blameless  bool // the error that closes the channel is no failure of the application
+	blameless  bool // the application did not cause the error that closes the channel
 	content    content
 	lastQueue  string // declared last; an empty queue name refers to it
 	confirmTag uint64 // tag of the last publish in confirm mode

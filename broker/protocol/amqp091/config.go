@@ -26,7 +26,7 @@ type Config struct {
 	Prefetch        int           // default for channels without basic.qos; 0: no limit
 
 	CloseTimeout    time.Duration // how long to wait for connection.close-ok; default 30 s
-	ShutdownTimeout time.Duration // the same when the node stops: 5 s
+	ShutdownTimeout time.Duration // replaces CloseTimeout during shutdown; default 5 s
 }
 
 // maxHeartbeat is the most that connection.tune can express.

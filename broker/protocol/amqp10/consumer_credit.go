@@ -103,7 +103,7 @@ func (q *sendQueue) recall(l *link, n int) (recalled []core.Delivery) {
 	return recalled
 }
 
-// advanceLocked does what the link's state calls for. It runs after every change of that state.
+// advanceLocked takes the next step for the link's state. It runs after every change of that state.
 func (k *consumer) advanceLocked() {
 	if k.closed || k.l.detached || k.replies != nil {
 		return

@@ -29,7 +29,7 @@ func (k *consumer) outcomeOf(state wire10.DeliveryState) wire10.DeliveryState {
 	return k.plan.answer.DefaultOutcome
 }
 
-// answerFor returns what a delivery state means to the queue.
+// answerFor converts a delivery state to a queue settlement.
 func (k *consumer) answerFor(state wire10.DeliveryState) leader.Answer {
 	switch outcome := k.outcomeOf(state).(type) {
 	case wire10.Accepted:

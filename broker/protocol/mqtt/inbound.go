@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// publisher holds what a connection reuses from one PUBLISH packet to the next.
+// publisher holds the state that a connection reuses between PUBLISH packets.
 type publisher struct {
 	clock       leader.TimeSource
 	encoder     convert.Encoder

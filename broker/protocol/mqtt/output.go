@@ -108,7 +108,7 @@ func (o *output) Encode(out *socket.Output, it *item) {
 
 // addAlias gives the first topics of a connection an alias each, and leaves out a topic whose alias the client knows.
 func (o *output) addAlias(p *packet.Publish, topic string) {
-	const aliasBytes, growth = 3, 5 // the property, and what it can add to two lengths
+	const aliasBytes, growth = 3, 5 // size of the property, and maximum growth of two length fields
 	if o.maxAliases == 0 || len(topic) <= aliasBytes {
 		return
 	}

@@ -53,7 +53,7 @@ func (o *Output) Body(body []byte) {
 	o.write(body)
 }
 
-// Flush writes what is gathered. An Encoder calls it to end a WebSocket message after a packet.
+// Flush writes the buffered bytes. An Encoder calls it to end a WebSocket message after a packet.
 func (o *Output) Flush() {
 	o.write(o.B)
 	o.B = o.B[:0]

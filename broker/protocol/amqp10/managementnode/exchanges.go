@@ -17,7 +17,7 @@ func (r *request) declareExchange(ctx context.Context, segment string) (_ int, _
 	}); err != nil {
 		return 0, nil, err
 	}
-	if err := topology.CheckDeclared(&x); err != nil { // an unknown type is no conflict
+	if err := topology.CheckDeclared(&x); err != nil { // an unknown type is not a conflict
 		return 0, nil, err
 	}
 	if _, err := r.session.DeclareExchange(ctx, x); err != nil {
