@@ -69,7 +69,7 @@ member: cn=users,ou=groups,dc=example,dc=com
 // directory is an OpenLDAP server with the entries above.
 type directory struct {
 	port, tlsPort int
-	ca            string // file with the authority of its certificate, which names localhost
+	ca            string // CA file for the server certificate, which is issued for localhost
 }
 
 func startDirectory(t *testing.T) directory {
@@ -109,7 +109,7 @@ directory %s
 		*port = int(netip.MustParseAddrPort(addr).Port())
 		urls = append(urls, scheme+"://"+addr)
 	}
-	if out, err := exec.Command("/usr/sbin/slapd", "-f", settings, "-h", strings.Join(urls, " ")).CombinedOutput(); err != nil { // it goes on in the background
+	if out, err := exec.Command("/usr/sbin/slapd", "-f", settings, "-h", strings.Join(urls, " ")).CombinedOutput(); err != nil { // slapd daemonizes
 		t.Fatalf("slapd: %v\n%s", err, out)
 	}
 	written, err := os.ReadFile(filepath.Join(dir, "pid"))
@@ -131,7 +131,7 @@ directory %s
 	return d
 }
 
-// awaitListener waits until somebody takes connections at an address.
+// awaitListener waits until address accepts connections.
 func awaitListener(t *testing.T, address string) {
 	t.Helper()
 	look := time.NewTicker(5 * time.Millisecond)
@@ -148,15 +148,15 @@ func awaitListener(t *testing.T, address string) {
 	}
 }
 
-// Queries that let members of users do what has no "forbidden" in it.
+// These queries give members of the users group access to every name that does not contain "forbidden".
 const (
 	vhostQuery    = `{'and', [{in_group, "cn=users,ou=groups,dc=example,dc=com"}, {'not', {equals, "${vhost}", "forbidden"}}]}`
 	resourceQuery = `{for, [{resource, exchange, {constant, true}}, {resource, queue, {'not', {match, "${name}", "forbidden|broken"}}}]}`
 	topicQuery    = `{'not', {match, "${routing_key}", "forbidden"}}`
 )
 
-// TestB12ADirectoryIsAskedAsByRabbitMQ runs the same client beside RabbitMQ with
-// rabbitmq_auth_backend_ldap, which has the same queries.
+// The test runs the same client against Warren and against RabbitMQ with rabbitmq_auth_backend_ldap, using the same
+// queries.
 func TestB12ADirectoryIsAskedAsByRabbitMQ(t *testing.T) {
 	d := startDirectory(t)
 	rabbit, err := cluster.RunRabbitMQWith(t.Context(), cluster.RabbitMQOptions{Size: 1, Plugins: []string{"rabbitmq_auth_backend_ldap"},
@@ -177,7 +177,7 @@ func TestB12ADirectoryIsAskedAsByRabbitMQ(t *testing.T) {
 	}
 }
 
-// silent is the address of a server that takes connections at a port and says nothing.
+// silent starts a server that accepts connections but never responds, and returns its address.
 func silent(t *testing.T, port int) string {
 	t.Helper()
 	const address = "127.0.0.98"
@@ -202,7 +202,7 @@ func TestB12ClientsAreFoundInADirectory(t *testing.T) {
 		name   string
 		change func(*ldap.Config)
 		who    auth.Credentials
-		want   string // its tags, or why it is refused
+		want   string // the user's tags, or the reason for the refusal
 	}{
 		{"by its name", nil, anna, "[monitoring]"},
 		{"with a wrong password", nil, auth.Credentials{User: "anna", Password: "falsch"}, `LDAP server rejected the user name or password: LDAP Result Code 49 "Invalid Credentials"`},

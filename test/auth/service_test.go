@@ -1,5 +1,5 @@
-// Package auth holds nodes against what others say of clients: a service that is asked over
-// HTTP, and an identity provider that signs tokens.
+// Package auth tests nodes against external authentication backends: an HTTP service, an LDAP directory and an OAuth
+// 2.0 identity provider.
 package auth
 
 import (
@@ -22,7 +22,7 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// service is one that knows anna, and lets her do what has no "forbidden" in it.
+// service is an HTTP auth backend that gives the user anna access to every name that does not contain "forbidden".
 type service struct {
 	*httptest.Server
 	mu    sync.Mutex
@@ -58,7 +58,7 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// questions are those that were asked since the last call.
+// questions returns the requests received since the last call.
 func (s *service) questions() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -67,7 +67,7 @@ func (s *service) questions() []string {
 	return all
 }
 
-// use does with a broker what asks the service everything, and tells the codes of refusals.
+// use runs operations that trigger every kind of auth request, and returns the reply codes of the refused ones.
 func use(t *testing.T, addr string) (codes []int) {
 	t.Helper()
 	dial := func(user, password, vhost string) (*amqp.Connection, error) {
@@ -134,8 +134,7 @@ func use(t *testing.T, addr string) (codes []int) {
 	return codes
 }
 
-// TestB12AServiceIsAskedAsByRabbitMQ runs the same client beside RabbitMQ with
-// rabbitmq_auth_backend_http.
+// The test runs the same client against Warren and against RabbitMQ with rabbitmq_auth_backend_http.
 func TestB12AServiceIsAskedAsByRabbitMQ(t *testing.T) {
 	s := newService(t)
 	paths := fmt.Sprintf("auth_backends.1 = http\nauth_http.http_method = post\nauth_http.user_path = %[1]s/user\nauth_http.vhost_path = %[1]s/vhost\n"+

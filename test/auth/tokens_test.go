@@ -22,13 +22,13 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// tokensOf are those of one provider.
+// tokensOf returns a configuration that accepts tokens from p.
 func tokensOf(p *idp.Provider) oauth2.Config {
 	return oauth2.Config{Servers: []oauth2.Server{{ID: idp.Audience}}, Providers: map[string]oauth2.Provider{"": {Issuer: p.URL}}}
 }
 
-// TestB11AKeyIsRotated: a client works on while its provider takes another key, renews its token,
-// and is closed when that ends.
+// A client keeps working while the provider rotates its key. It refreshes its token, and is disconnected when the token
+// expires.
 func TestB11AKeyIsRotated(t *testing.T) {
 	p := idp.New(t, true)
 	ca := filepath.Join(t.TempDir(), "ca.pem")
@@ -109,7 +109,7 @@ func TestB11AKeyIsRotated(t *testing.T) {
 	}
 }
 
-// TestABrowserLogsInWithACode goes the way of the page, which RabbitMQ's goes, too.
+// The test follows the authorization code flow that both Warren's and RabbitMQ's management UI use.
 func TestABrowserLogsInWithACode(t *testing.T) {
 	p := idp.New(t, false)
 	n := live.Start(t, node.Config{

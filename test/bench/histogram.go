@@ -29,7 +29,7 @@ func (h *histogram) merge(o *histogram) {
 	h.total += o.total
 }
 
-// quantile is the time that a share q of the samples does not exceed.
+// quantile returns the q-quantile of the samples.
 func (h *histogram) quantile(q float64) time.Duration {
 	left := uint64(q * float64(h.total))
 	for i, c := range h.counts {

@@ -24,7 +24,7 @@ const (
 	plainValues = "../../deploy/kubernetes/values.yaml"
 )
 
-// types are the objects that the chart makes of Kubernetes' own kinds.
+// types lists the built-in Kubernetes kinds that the chart renders.
 var types = map[string]func() any{
 	"ConfigMap": func() any { return &core.ConfigMap{} }, "NetworkPolicy": func() any { return &networking.NetworkPolicy{} },
 	"Pod": func() any { return &core.Pod{} }, "PodDisruptionBudget": func() any { return &policy.PodDisruptionBudget{} },
@@ -34,7 +34,7 @@ var types = map[string]func() any{
 
 const prometheusOperator = "github.com/prometheus-operator/prometheus-operator@v0.94.1"
 
-// extensions are kinds that other projects define, by the module and the file where they do.
+// extensions maps each custom resource kind to the module and file that define it.
 var extensions = map[string]struct{ module, file string }{
 	"Certificate":    {"github.com/cert-manager/cert-manager@v1.21.3", "deploy/crds/cert-manager.io_certificates.yaml"},
 	"PrometheusRule": {prometheusOperator, "example/prometheus-operator-crd/monitoring.coreos.com_prometheusrules.yaml"},
@@ -115,7 +115,7 @@ func read(t *testing.T, file string) string {
 	return string(b)
 }
 
-// decode refuses fields that the kind does not have. Of extensions, which have no type here, it returns nil.
+// decode parses an object and rejects unknown fields. It returns nil for custom resources, which have no Go type here.
 func decode(t *testing.T, object string) any {
 	t.Helper()
 	name := kind(object)
@@ -133,7 +133,7 @@ func decode(t *testing.T, object string) any {
 	return of
 }
 
-// What is true of the whole, and of no object alone.
+// This test checks properties that span several objects.
 func TestServicesLeadToTheNodesAlone(t *testing.T) {
 	var set *apps.StatefulSet
 	var services []*core.Service
@@ -246,7 +246,7 @@ func TestPortsAreForThoseThatTheValuesName(t *testing.T) {
 	const clients = `networkPolicy: {clients: [{podSelector: {matchLabels: {uses: orders}}}]}`
 	for _, c := range []struct {
 		values string
-		want   string // who may reach each port; nobody is named: everybody
+		want   string // allowed peers for each port; an empty list allows all
 	}{
 		{"", "amqp: management: prometheus:"},
 		{clients, "amqp:test,orders management:test,orders prometheus:"},
@@ -258,7 +258,7 @@ func TestPortsAreForThoseThatTheValuesName(t *testing.T) {
 			if !ok {
 				continue
 			}
-			for _, rule := range policy.Spec.Ingress[1:] { // the first is about the nodes themselves
+			for _, rule := range policy.Spec.Ingress[1:] { // the first rule covers traffic between nodes
 				for _, p := range rule.Ports {
 					got = append(got, p.Port.String()+":"+strings.Join(named(rule.From), ","))
 				}
@@ -270,7 +270,7 @@ func TestPortsAreForThoseThatTheValuesName(t *testing.T) {
 	}
 }
 
-// named says who is let in, by the label "uses"; a pod of `helm test` has none.
+// named lists the allowed peers by their "uses" label, which the `helm test` pod lacks.
 func named(peers []networking.NetworkPolicyPeer) []string {
 	var names []string
 	for _, p := range peers {
@@ -309,7 +309,7 @@ func TestNoTwoClustersCanForm(t *testing.T) {
 	}
 }
 
-// The plain manifests are the chart's, without what needs Helm.
+// The plain manifests equal the rendered chart, minus the parts that need Helm.
 func TestPlainManifests(t *testing.T) {
 	objects, err := Render(read(t, plainValues), "kubectl")
 	if err != nil {

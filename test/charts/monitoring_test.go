@@ -11,8 +11,8 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// copies are the chart's, by where they come from. Helm reads nothing outside the chart's folder, and
-// links out of it do not survive every way in which sources are handed on.
+// copies lists the files that are copied into the chart, by source path. Helm reads nothing outside the chart
+// directory, and symlinks do not survive every form of source distribution.
 var copies = map[string]string{
 	"../../deploy/prometheus/warren-rules.yml": chartFolder + "/files/rules.yml",
 	"../../deploy/grafana/warren.json":         chartFolder + "/files/warren.json",
@@ -34,8 +34,8 @@ func TestCopiesInTheChart(t *testing.T) {
 
 const monitored = "metrics: {serviceMonitor: {enabled: true}, rules: {enabled: true}, dashboards: {enabled: true}}"
 
-// The API server takes any text as the data of a ConfigMap, and a PrometheusRule without rules: what
-// Prometheus and Grafana need of them is looked for.
+// The API server accepts any text in a ConfigMap, and an empty PrometheusRule, so this test checks for the content that
+// Prometheus and Grafana need.
 func TestAlertsAndDashboardAreInTheObjects(t *testing.T) {
 	var rule struct {
 		Spec struct {
@@ -76,7 +76,7 @@ func TestAlertsAndDashboardAreInTheObjects(t *testing.T) {
 	}
 }
 
-// Prometheus asks each Service that a ServiceMonitor selects: nodes behind two of them would count twice.
+// Prometheus scrapes every Service that a ServiceMonitor selects, so a node behind two Services would count twice.
 func TestPrometheusFindsTheNodesOnce(t *testing.T) {
 	var monitor struct {
 		Spec struct {
@@ -102,7 +102,7 @@ func TestPrometheusFindsTheNodesOnce(t *testing.T) {
 	}
 }
 
-// only is the one object of a kind that comes with monitoring.
+// only renders the chart with monitoring enabled and returns the single object of the given kind.
 func only(t *testing.T, name string) string {
 	t.Helper()
 	without := make(map[string]bool)

@@ -1,7 +1,7 @@
-// Package charts renders the Helm chart, and checks what comes out: against the types of
-// Kubernetes' API, and against the plain manifests that are committed.
+// Package charts renders the Helm chart and checks the output against the Kubernetes API types and the committed plain
+// manifests.
 //
-// It is a module of its own, so that nothing of Kubernetes is required by the product.
+// It is a separate module so that the product does not depend on Kubernetes.
 package charts
 
 import (
@@ -23,8 +23,8 @@ const (
 	release     = "warren"
 )
 
-// Render is what `helm template` makes of the chart with values in YAML, an object each, in the
-// order of the templates. Who installs it is service: Helm, or somebody with kubectl.
+// Render renders the chart with the given YAML values, like `helm template`. It returns one string per object, in
+// template order. service names the installer: Helm or kubectl.
 func Render(values, service string) ([]string, error) {
 	chart, all, err := load(values)
 	if err != nil {
@@ -49,7 +49,7 @@ func Render(values, service string) ([]string, error) {
 	return objects, nil
 }
 
-// load reads the chart, and completes values in YAML.
+// load reads the chart and merges the YAML values with its defaults.
 func load(values string) (*chart.Chart, chartutil.Values, error) {
 	c, err := loader.Load(chartFolder)
 	if err != nil {
@@ -66,9 +66,9 @@ func load(values string) (*chart.Chart, chartutil.Values, error) {
 	return c, all, nil
 }
 
-// kind is that of an object, "" where there is none.
+// kind returns the object's kind, or "" if it has none.
 func kind(object string) string {
 	var head struct{ Kind string }
-	_ = yaml.Unmarshal([]byte(object), &head) // what is no YAML fails where it is decoded
+	_ = yaml.Unmarshal([]byte(object), &head) // invalid YAML is reported when the object is decoded
 	return head.Kind
 }

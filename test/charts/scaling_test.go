@@ -10,7 +10,7 @@ import (
 	"k8s.io/client-go/dynamic"
 )
 
-// installed is a cluster whose objects all say that they have so many replicas.
+// installed is a fake Kubernetes cluster in which every object reports the same replica count.
 type installed struct {
 	dynamic.NamespaceableResourceInterface
 	replicas int64
@@ -26,9 +26,9 @@ func (i installed) Get(context.Context, string, meta.GetOptions, ...string) (*un
 	return &unstructured.Unstructured{Object: map[string]any{"spec": map[string]any{"replicas": i.replicas}}}, nil
 }
 
-// Two nodes that go at once may have most of a queue's replicas.
+// Removing two nodes at once could remove a majority of a queue's replicas.
 func TestNodesGoOneByOne(t *testing.T) {
-	for there, right := range map[int64]bool{1: true, 3: true, 4: true, 5: false} { // and three are wanted
+	for there, right := range map[int64]bool{1: true, 3: true, 4: true, 5: false} { // the target is three nodes
 		chart, values, err := load("")
 		if err != nil {
 			t.Fatal(err)

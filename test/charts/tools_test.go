@@ -13,25 +13,25 @@ import (
 	apps "k8s.io/api/apps/v1"
 )
 
-// What kube-score calls critical, and is so on purpose.
-const onPurpose = "container-security-context-user-group-id," + // 999, as RabbitMQ's image has it, so that its volumes can be used
-	"container-image-pull-policy" // a tag is one image for ever
+// onPurpose lists the critical kube-score checks that the chart deliberately fails.
+const onPurpose = "container-security-context-user-group-id," + // 999 matches RabbitMQ's image, so its volumes can be reused
+	"container-image-pull-policy" // tags are immutable
 
-// kube-score looks for what is usually wrong. `make charts` installs it.
+// kube-score checks for common mistakes. `make charts` installs it.
 func TestManifestsHaveNothingCritical(t *testing.T) {
 	forEachVariant(t, func(t *testing.T, objects []string) {
 		objects = slices.DeleteFunc(objects, func(o string) bool {
-			return kind(o) == "Pod" || // that of `helm test` ends soon
-				strings.Contains(o, apps.StatefulSetPodNameLabel) // which Kubernetes adds, and kube-score misses
+			return kind(o) == "Pod" || // the `helm test` pod is short-lived
+				strings.Contains(o, apps.StatefulSetPodNameLabel) // kube-score does not know that Kubernetes adds this label
 		})
 		tool(t, "kube-score", "score", "--ignore-container-cpu-limit", "--ignore-test", onPurpose, "--output-format", "ci", write(t, objects))
 	})
 }
 
-// kubectl-validate knows what the API server of a release asks of an object. It brings the schemas of
-// these releases with it: the oldest that the chart supports, and the newest that it has.
+// kubectl-validate validates objects as the API server would. The test uses two of its bundled schemas: the oldest
+// release that the chart supports, and the newest available.
 func TestApiServersAcceptTheManifests(t *testing.T) {
-	t.Setenv("KUBECONFIG", os.DevNull) // it would ask a cluster
+	t.Setenv("KUBECONFIG", os.DevNull) // otherwise it would contact a cluster
 	for _, release := range []string{"1.27", "1.30"} {
 		t.Run(release, func(t *testing.T) {
 			forEachVariant(t, func(t *testing.T, objects []string) {
@@ -41,7 +41,7 @@ func TestApiServersAcceptTheManifests(t *testing.T) {
 	}
 }
 
-// Other projects define their kinds in files that kubectl-validate reads.
+// kubectl-validate checks custom resources against their upstream definitions.
 func TestOtherProjectsAcceptTheirKinds(t *testing.T) {
 	t.Setenv("KUBECONFIG", os.DevNull)
 	definitions := t.TempDir()
@@ -58,11 +58,11 @@ func TestOtherProjectsAcceptTheirKinds(t *testing.T) {
 	tool(t, "kubectl-validate", "--local-crds", definitions, write(t, objects))
 }
 
-// downloaded is the folder of a module, which need not be required by this one.
+// downloaded downloads a module, which need not be a dependency, and returns its directory.
 func downloaded(t *testing.T, module string) string {
 	t.Helper()
 	download := exec.Command("go", "mod", "download", "-json", module)
-	download.Dir = t.TempDir() // here it would change go.sum
+	download.Dir = t.TempDir() // running in this module would change go.sum
 	out, err := download.Output()
 	var of struct{ Dir, Error string }
 	if err := errors.Join(err, json.Unmarshal(out, &of)); err != nil {
@@ -71,7 +71,7 @@ func downloaded(t *testing.T, module string) string {
 	return of.Dir
 }
 
-// forEachVariant hands over the objects of Kubernetes' own kinds that the chart makes.
+// forEachVariant calls check with the built-in Kubernetes objects of each chart variant.
 func forEachVariant(t *testing.T, check func(*testing.T, []string)) {
 	for name, values := range map[string]string{
 		"defaults": "", "production": read(t, chartFolder+"/values-production.yaml"), "everything": everything,

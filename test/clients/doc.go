@@ -1,10 +1,8 @@
-// Package clients runs real AMQP clients against a cluster of Warren, or with
-// WARREN_COMPAT=rabbitmq against one of RabbitMQ, on which every case was shown
-// to pass first. Each client has a script of its own here, in its own language,
-// and tells its cases in the lines of test/script.
+// Package clients runs real client libraries against a Warren cluster, or against RabbitMQ with WARREN_COMPAT=rabbitmq.
+// The cases were first shown to pass on RabbitMQ. Each library has a script in its own language, which reports results
+// in the line protocol of test/script.
 //
-// A script is called with a phase and the addresses of the nodes. In phase
-// features each uses what its library exposes, through two nodes; in phase
-// blocked the nodes run short of disk while all of them publish, and in phase
-// recovery the node that all are connected to is killed.
+// A script takes a phase and the node addresses. In the features phase it exercises its library through two nodes. In
+// the blocked phase the nodes raise a disk alarm while all scripts publish. In the recovery phase the node that all
+// scripts are connected to is killed.
 package clients

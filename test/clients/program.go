@@ -10,26 +10,26 @@ import (
 	"github.com/warrenmq/warren/test/script"
 )
 
-// python is Debian's, which has Debian's packages; others on the PATH may not.
+// python is the system interpreter. Others on the PATH may not see Debian's packages.
 const python = "/usr/bin/python3"
 
-// program is a client's script.
+// program is the test script for one client library.
 type program struct {
 	name string
 	argv []string
 	has  string // a command that fails when the client is not installed
 
-	blocked  bool     // it has the phase
-	recovery []string // the marks that say it is under way; none: it has not the phase
-	returns  bool     // its recovery wants the killed node to come back
+	blocked  bool     // supports the blocked phase
+	recovery []string // progress marks to wait for in the recovery phase; empty if unsupported
+	returns  bool     // recovers only if the killed node restarts
 }
 
-// toolbox is where things are.
+// toolbox holds the paths that the scripts need.
 type toolbox struct {
-	sources string // this folder
+	sources string // this package's directory
 	node    string // amqplib, as test/deps installed it
-	scratch string // for this run
-	secure  string // of one node: the port at localhost for TLS, and the file of the authority to trust; "": none
+	scratch string // temporary directory for this run
+	secure  string // one node's TLS port on localhost and its CA file; "" without TLS
 }
 
 func newToolbox(scratch string) (*toolbox, error) {
@@ -44,7 +44,7 @@ func newToolbox(scratch string) (*toolbox, error) {
 	}, nil
 }
 
-// programs is all clients, those that take longest first.
+// programs returns all client scripts, slowest first.
 func (b *toolbox) programs() []program {
 	in := func(interpreter, file string) []string { return []string{interpreter, filepath.Join(b.sources, file)} }
 	py := func(file string) []string { return append([]string{python, "-B"}, filepath.Join(b.sources, file)) }
@@ -66,7 +66,7 @@ func (b *toolbox) programs() []program {
 	}
 }
 
-// environment is what the scripts find their libraries and temporary files by.
+// environment returns the variables that point the scripts to their libraries and temporary files.
 func (b *toolbox) environment() []string {
 	return []string{
 		"NODE_PATH=" + b.node, "TMPDIR=" + b.scratch, "WARREN_TLS=" + b.secure,
@@ -74,7 +74,7 @@ func (b *toolbox) environment() []string {
 	}
 }
 
-// check wants the client installed, and compiles the one that is Go.
+// check verifies that the client is installed. It also compiles the Go client.
 func (b *toolbox) check(p program) error {
 	cmd := exec.Command("sh", "-c", p.has)
 	cmd.Env = append(os.Environ(), b.environment()...)
@@ -90,7 +90,7 @@ func (b *toolbox) check(p program) error {
 	return nil
 }
 
-// command is the script's in a phase, beginning at one of the nodes.
+// command returns the command that runs one phase of p, starting with the node at index first.
 func (b *toolbox) command(p program, phase string, addrs []string, first int) script.Command {
 	argv := append([]string{}, p.argv...)
 	argv = append(argv, phase)

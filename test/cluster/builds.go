@@ -7,16 +7,16 @@ import (
 	"sync"
 )
 
-// NextBinary is the program of this tree that knows one level more than the one under test.
+// NextBinary builds a binary that supports one more cluster level than the one under test.
 var NextBinary = sync.OnceValues(func() (string, error) { return build("warren-nextlevel", "-tags", "nextlevel") })
 
-// Become has all later starts run another program.
+// Become sets the binary for subsequent starts.
 func (n *Node) Become(binary string) {
 	n.argv = slices.Clone(n.argv)
 	n.argv[0] = binary
 }
 
-// Digest sums up the state of a node's replica of a queue group.
+// Digest summarizes the state of one replica of a queue group.
 type Digest struct {
 	ID      uint64 `json:"id"`
 	Last    uint64 `json:"last"`
@@ -25,7 +25,7 @@ type Digest struct {
 	Batches uint64 `json:"batches"`
 }
 
-// Digests asks the node over its socket.
+// Digests fetches the node's replica digests over its control socket.
 func (n *Node) Digests(ctx context.Context) ([]Digest, error) {
 	var list []Digest
 	err := n.call(ctx, http.MethodGet, "/digests", "", &list)

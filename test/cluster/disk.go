@@ -9,14 +9,14 @@ import (
 	"syscall"
 )
 
-// diskBlock is the unit of st_blocks, whatever the file system's own.
+// diskBlock is the unit of st_blocks, regardless of the file system's block size.
 const diskBlock = 512
 
-// Disk is the bytes that the node's data folder takes on its disk.
+// Disk returns the disk usage of the node's data directory.
 func (n *Node) Disk() (bytes int64, err error) {
 	err = filepath.WalkDir(n.Dir, func(_ string, d fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil // deleted while we looked
+			return nil // deleted during the walk
 		}
 		if err != nil || d.IsDir() {
 			return err

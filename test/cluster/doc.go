@@ -1,9 +1,6 @@
-// Package cluster runs brokers as real processes on this machine: three Warren
-// nodes, or three of Debian's RabbitMQ beside them, each with its own data
-// folder and ports. It starts, kills, stops, pauses and restarts them, keeps
-// their log lines and reads what they cost.
+// Package cluster runs Warren or RabbitMQ clusters as local processes, each with its own data directory and ports. It
+// starts, kills, stops, pauses and restarts nodes, captures their logs and measures their resource usage.
 //
-// It signals only processes that it started, by their id, and they end with
-// the process that started them. Every wait takes a context and names what it
-// waited for.
+// It signals only processes that it started, by PID, and they exit with their parent. Every wait takes a context, and
+// its error names the awaited condition.
 package cluster

@@ -12,8 +12,7 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// lagging is by how many entries a replica may be behind its leader and count as
-// caught up, under load.
+// lagging is the maximum lag, in entries, at which a replica under load counts as caught up.
 const lagging = 1000
 
 // Add starts a new node that joins the cluster, and waits until it serves.
@@ -34,7 +33,7 @@ func (w *Warren) Add(ctx context.Context, name string) (*Node, error) {
 	return n, n.AwaitReady(ctx)
 }
 
-// Wipe empties the disk of a node that does not run.
+// Wipe empties the data directory of a stopped node.
 func (n *Node) Wipe() error {
 	if n.Running() {
 		return fmt.Errorf("%s is running", n.Name)
@@ -45,18 +44,18 @@ func (n *Node) Wipe() error {
 	return os.MkdirAll(n.Dir, 0o755)
 }
 
-// Remove takes a node that does not run out of those that are looked after.
+// Remove drops a stopped node from w's node list.
 func (w *Warren) Remove(n *Node) {
 	w.Nodes = slices.DeleteFunc(slices.Clone(w.Nodes), func(other *Node) bool { return other == n })
 	w.after = append(w.after, n.Kill, n.Log.close)
 }
 
-// Drain is warrenctl drain.
+// Drain is equivalent to warrenctl drain.
 func (n *Node) Drain(ctx context.Context) error {
 	return n.call(ctx, http.MethodPut, n.maintenance(), "", nil)
 }
 
-// Revive is warrenctl revive.
+// Revive is equivalent to warrenctl revive.
 func (n *Node) Revive(ctx context.Context) error {
 	return n.call(ctx, http.MethodDelete, n.maintenance(), "", nil)
 }
@@ -65,14 +64,13 @@ func (n *Node) maintenance() string {
 	return "/api/warren/nodes/" + url.PathEscape(n.Name) + "/maintenance"
 }
 
-// Forget is warrenctl forget_cluster_node at this node.
+// Forget is equivalent to warrenctl forget_cluster_node on this node.
 func (n *Node) Forget(ctx context.Context, name string) error {
 	return n.call(ctx, http.MethodDelete, "/api/warren/nodes/"+url.PathEscape(name), "", nil)
 }
 
-// AwaitSettled waits until every running node sees a cluster of exactly the running
-// nodes, whose groups have the replicas that they shall have, all caught up, and are led
-// where they should be: nothing is left of a change of nodes.
+// AwaitSettled waits for a membership change to complete. Every running node must see exactly the running nodes as
+// members, and every group must have its preferred leader and its desired replicas, all caught up.
 func (w *Warren) AwaitSettled(ctx context.Context) error {
 	return w.await(ctx, (*Node).outline, func(all []Status) string {
 		for _, s := range all {
@@ -121,7 +119,7 @@ func unsettled(s Status, all []Status) string {
 	return ""
 }
 
-// behind is by how many entries one node's replica is behind another's.
+// behind returns the number of entries by which follower lags leader in a group.
 func behind(leader, follower Status, group uint64) int {
 	applied := func(s Status) int {
 		for _, g := range s.Groups {

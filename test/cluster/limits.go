@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 )
 
-// LimitDisk sets how much of its disk the node wants free, as rabbitmqctl
-// set_disk_free_limit does; with more than there is, the node is short of disk at once.
+// LimitDisk sets the free disk space limit, like rabbitmqctl set_disk_free_limit. A limit above the free space raises
+// the disk alarm immediately.
 func (n *Node) LimitDisk(ctx context.Context, limit string) error {
 	if filepath.Base(n.argv[0]) == "rabbitmq-server" {
 		return n.rabbitmqctl(ctx, "set_disk_free_limit", limit)
@@ -17,13 +17,12 @@ func (n *Node) LimitDisk(ctx context.Context, limit string) error {
 	return n.limit(ctx, "disk", limit)
 }
 
-// LimitMemory sets beyond which part of its memory publishers to a node of Warren wait, as
-// rabbitmqctl set_vm_memory_high_watermark does.
+// LimitMemory sets a Warren node's memory high watermark, like rabbitmqctl set_vm_memory_high_watermark.
 func (n *Node) LimitMemory(ctx context.Context, watermark string) error {
 	return n.limit(ctx, "memory", watermark)
 }
 
-// FreeMemory is warrenctl force_gc: the node gives back what it can do without, and it waits for that.
+// FreeMemory makes the node release unused memory, like warrenctl force_gc, and waits for it to finish.
 func (n *Node) FreeMemory(ctx context.Context) error {
 	return n.call(ctx, http.MethodPost, "/api/warren/nodes/"+url.PathEscape(n.Name)+"/collection", "", nil)
 }
@@ -37,7 +36,7 @@ func (n *Node) limit(ctx context.Context, resource, value string) error {
 	return n.call(ctx, http.MethodPut, "/api/warren/nodes/"+url.PathEscape(n.Name)+"/limits/"+resource, fmt.Sprintf(`{"value":%q}`, value), nil)
 }
 
-// rabbitmqctl runs one of its commands at a node of RabbitMQ.
+// rabbitmqctl runs a command against a RabbitMQ node.
 func (n *Node) rabbitmqctl(ctx context.Context, args ...string) error {
 	return RabbitMQCtl(ctx, n.Name, n.env, args...)
 }

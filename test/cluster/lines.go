@@ -12,19 +12,18 @@ import (
 )
 
 const (
-	maxLine  = 64 << 10 // bytes of one log line; a longer one is cut in pieces
+	maxLine  = 64 << 10 // bytes per log line; longer lines are split
 	maxLines = 100_000  // lines kept in memory; older ones are in the file only
 )
 
-// Lines is what a process wrote, line by line. It outlives the process, so
-// that all starts of a node are in one log.
+// Lines holds a process's output. It outlives the process, so a node has one log across restarts.
 type Lines struct {
 	file *os.File
 
 	mu    sync.Mutex
 	lines []string
 	first int           // number of lines that were dropped before lines[0]
-	more  chan struct{} // closed and renewed with every line
+	more  chan struct{} // closed and replaced for every line
 }
 
 func newLines(path string) (*Lines, error) {
@@ -62,26 +61,26 @@ func (l *Lines) add(line string) {
 	l.more = make(chan struct{})
 }
 
-// Mark is the number of lines so far: where a later wait or search begins.
+// Mark returns the current line count, as the starting point for a later wait or search.
 func (l *Lines) Mark() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.first + len(l.lines)
 }
 
-// Since is the lines from a mark on.
+// Since returns the lines after mark.
 func (l *Lines) Since(mark int) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.since(mark))
 }
 
-// since needs the lock, and its result holds only under it.
+// since requires the lock. Its result is valid only while the lock is held.
 func (l *Lines) since(mark int) []string {
 	return l.lines[min(max(mark-l.first, 0), len(l.lines)):]
 }
 
-// Matching is the lines from a mark on that contain every one of parts.
+// Matching returns the lines after mark that contain all of parts.
 func (l *Lines) Matching(mark int, parts ...string) []string {
 	return slices.DeleteFunc(l.Since(mark), func(line string) bool { return !containsAll(line, parts) })
 }
@@ -107,7 +106,7 @@ func (l *Lines) Await(ctx context.Context, mark int, parts ...string) (string, e
 	}
 }
 
-// Tail is the last n lines, for messages about a failure.
+// Tail returns the last n lines, for failure messages.
 func (l *Lines) Tail(n int) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

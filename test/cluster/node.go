@@ -8,19 +8,19 @@ import (
 	"time"
 )
 
-// readyLine is what a Warren node logs when it serves, in RabbitMQ's words.
+// readyLine is the log message of a node that is ready. It matches RabbitMQ's.
 const readyLine = "Server startup complete"
 
-// stopLimit is how long a node may take to end on SIGTERM.
+// stopLimit is how long a node may take to exit after SIGTERM.
 const stopLimit = 20 * time.Second
 
-// Node is one broker process, over all its starts.
+// Node is one broker, across process restarts.
 type Node struct {
 	Name    string
 	AMQP    string // host:port
-	HTTP    string // of the HTTP API; "" for a RabbitMQ without its management plugin
-	Metrics string // of Prometheus and probes; "" for RabbitMQ
-	Dir     string // data folder
+	HTTP    string // HTTP API address; "" for RabbitMQ without the management plugin
+	Metrics string // address for metrics and probes; "" for RabbitMQ
+	Dir     string // data directory
 	Log     *Lines
 	Protocols
 
@@ -28,8 +28,8 @@ type Node struct {
 	env       []string
 	readyLine string
 
-	proc   *process // the latest start; nil before the first
-	mark   int      // where its log begins
+	proc   *process // most recent process; nil before the first start
+	mark   int      // log position at which proc started
 	paused bool
 }
 
@@ -48,13 +48,13 @@ func (n *Node) Start() error {
 	return nil
 }
 
-// Environment is the process's.
+// Environment returns the node's environment variables.
 func (n *Node) Environment() []string { return slices.Clone(n.env) }
 
-// Use adds arguments to those of all later starts; the last of a kind wins.
+// Use appends arguments for subsequent starts. If a flag is repeated, the last value wins.
 func (n *Node) Use(args ...string) { n.argv = append(slices.Clip(n.argv), args...) }
 
-// AwaitReady waits until the latest start serves.
+// AwaitReady waits until the current process is ready for clients.
 func (n *Node) AwaitReady(ctx context.Context) error {
 	if n.proc == nil {
 		return fmt.Errorf("%s was not started", n.Name)
@@ -75,16 +75,16 @@ func (n *Node) AwaitReady(ctx context.Context) error {
 	return nil
 }
 
-// Running says whether the process lives, paused or not.
+// Running reports whether the process is alive, even if paused.
 func (n *Node) Running() bool { return n.proc != nil && n.proc.running() }
 
-// PID is the id of the latest start.
+// PID returns the ID of the most recent process.
 func (n *Node) PID() int { return n.proc.pid() }
 
-// Exited is closed when the latest start has ended.
+// Exited returns a channel that is closed when the most recent process exits.
 func (n *Node) Exited() <-chan struct{} { return n.proc.done }
 
-// ExitCode is how the latest start ended; -1 while it runs or when a signal ended it.
+// ExitCode returns the most recent process's exit code, or -1 if it is running or was killed by a signal.
 func (n *Node) ExitCode() int {
 	if n.Running() {
 		return -1
@@ -92,7 +92,7 @@ func (n *Node) ExitCode() int {
 	return n.proc.cmd.ProcessState.ExitCode()
 }
 
-// Kill is kill -9: no goodbye. It returns when the process is gone.
+// Kill sends SIGKILL and waits for the process to exit.
 func (n *Node) Kill() error {
 	if n.proc == nil {
 		return nil
@@ -104,7 +104,7 @@ func (n *Node) Kill() error {
 	return nil
 }
 
-// Stop is SIGTERM, and waits.
+// Stop sends SIGTERM and waits for the process to exit.
 func (n *Node) Stop(ctx context.Context) error {
 	if !n.Running() {
 		return nil
@@ -122,7 +122,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	return nil
 }
 
-// Pause is SIGSTOP: the process holds its sockets and says nothing.
+// Pause sends SIGSTOP. The process keeps its sockets open but does not respond.
 func (n *Node) Pause() error {
 	if err := n.proc.signal(syscall.SIGSTOP); err != nil {
 		return fmt.Errorf("pause %s: %w", n.Name, err)
@@ -131,7 +131,7 @@ func (n *Node) Pause() error {
 	return nil
 }
 
-// Resume is SIGCONT.
+// Resume sends SIGCONT.
 func (n *Node) Resume() error {
 	if err := n.proc.signal(syscall.SIGCONT); err != nil {
 		return fmt.Errorf("resume %s: %w", n.Name, err)
@@ -140,7 +140,7 @@ func (n *Node) Resume() error {
 	return nil
 }
 
-// Usage is what the latest start cost so far.
+// Usage returns the resource usage of the current process.
 func (n *Node) Usage() (Usage, error) {
 	if !n.Running() {
 		return Usage{}, fmt.Errorf("%s is not running", n.Name)

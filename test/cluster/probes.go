@@ -10,10 +10,10 @@ import (
 	"github.com/warrenmq/warren/test/httpcall"
 )
 
-// Well is what a probe answers when there is nothing to complain of.
+// Well is the response of a passing probe.
 const Well = "200 OK: ok"
 
-// AwaitProbe waits until one of the node's probes, "live", "ready" or "startup", is answered so.
+// AwaitProbe waits until the named probe ("live", "ready" or "startup") responds with want.
 func (n *Node) AwaitProbe(ctx context.Context, name, want string) error {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
@@ -30,7 +30,7 @@ func (n *Node) AwaitProbe(ctx context.Context, name, want string) error {
 	}
 }
 
-// Probe is a probe's answer, or why there is none.
+// Probe returns a probe's response, or the error text if the request fails.
 func (n *Node) Probe(ctx context.Context, name string) string {
 	status, body, err := httpcall.Do(ctx, http.DefaultClient, http.MethodGet, "http://"+n.Metrics+"/healthz/"+name, "")
 	if err != nil {

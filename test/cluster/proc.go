@@ -11,20 +11,20 @@ import (
 // ticksPerSecond is the unit of /proc/<pid>/stat, USER_HZ: 100 on every Linux.
 const ticksPerSecond = 100
 
-// Usage is what a node's processes cost so far.
+// Usage is the resource usage of a node's processes.
 type Usage struct {
 	CPU time.Duration
 	RSS int64 // bytes
 }
 
-// usage sums up a process and what it started in its session.
+// usage sums the resource usage of all processes in pid's session.
 func usage(pid int) (Usage, error) {
 	u, err := usageOf(pid)
 	if err != nil {
 		return Usage{}, err
 	}
 	for _, other := range session(pid) {
-		if o, err := usageOf(other); err == nil { // it may have ended meanwhile
+		if o, err := usageOf(other); err == nil { // the process may have exited
 			u.CPU += o.CPU
 			u.RSS += o.RSS
 		}
@@ -49,11 +49,10 @@ func usageOf(pid int) (Usage, error) {
 	}, nil
 }
 
-// OwnMemory is what the latest start holds of the machine's memory without pages of files, which the system takes back
-// when it has another use for them.
+// OwnMemory returns the current process's anonymous RSS. It excludes file-backed pages, which the kernel can reclaim.
 func (n *Node) OwnMemory() (bytes int64, err error) { return n.memory("RssAnon") }
 
-// Resident is the RSS of the latest start: OwnMemory, and the pages of its program and of the files that it maps.
+// Resident returns the current process's RSS: OwnMemory plus the pages of the binary and mapped files.
 func (n *Node) Resident() (bytes int64, err error) { return n.memory("VmRSS") }
 
 // memory reads a field of /proc/<pid>/status.
@@ -69,8 +68,7 @@ func (n *Node) memory(field string) (bytes int64, err error) {
 	return bytes << 10, nil
 }
 
-// stat is the fields of /proc/<pid>/stat from the third on: the second, the
-// program's name, may hold spaces.
+// stat returns the fields of /proc/<pid>/stat after the second, the program name, which may contain spaces.
 func stat(pid int) ([]string, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -84,7 +82,7 @@ func stat(pid int) ([]string, error) {
 	return f, nil
 }
 
-// session is the other processes of the session that leader began.
+// session returns the other processes in leader's session.
 func session(leader int) []int {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {

@@ -14,12 +14,11 @@ import (
 // to a node's log.
 type process struct {
 	cmd  *exec.Cmd
-	done chan struct{} // closed when it has ended and its output is read
-	err  error         // how it ended; valid after done
+	done chan struct{} // closed once the process has exited and its output is read
+	err  error         // exit error; valid after done
 }
 
-// spawn starts argv. The kernel ends it when this process dies, whatever the
-// way, so that an interrupted test leaves no broker behind.
+// spawn starts argv. The kernel kills the child when this process dies, so an interrupted test leaves no broker behind.
 func spawn(argv, env []string, dir string, log *Lines) (*process, error) {
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -67,7 +66,7 @@ func (p *process) signal(s syscall.Signal) error {
 	return nil
 }
 
-// kill ends it at once: the process, and what it started in its session.
+// kill sends SIGKILL to the process and the rest of its session.
 func (p *process) kill() error {
 	if !p.running() {
 		return nil
@@ -81,7 +80,7 @@ func (p *process) kill() error {
 	return err
 }
 
-// stop asks it to end and waits.
+// stop sends SIGTERM and waits for the process to exit.
 func (p *process) stop(ctx context.Context) error {
 	if err := p.signal(syscall.SIGTERM); err != nil {
 		return err

@@ -13,30 +13,29 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// RabbitMQTools is where Debian has RabbitMQ's programs, without the wrappers that change the user and the folder.
+// RabbitMQTools is the directory of Debian's RabbitMQ programs, without the wrappers that switch user and directory.
 const RabbitMQTools = "/usr/lib/rabbitmq/bin"
 
 // ErrNotInstalled says that there is no RabbitMQ on this machine to compare with.
 var ErrNotInstalled = errors.New("RabbitMQ is not installed")
 
-// RunRabbitMQ makes and starts a RabbitMQ cluster beside whatever else runs:
-// own ports, own port mapper, own cookie, own folders.
+// RunRabbitMQ starts an isolated RabbitMQ cluster with its own ports, epmd, cookie and directories.
 func RunRabbitMQ(ctx context.Context, size int) (*Set, error) {
 	return RunRabbitMQWith(ctx, RabbitMQOptions{Size: size})
 }
 
-// RabbitMQOptions are what may differ from a plain cluster.
+// RabbitMQOptions customizes a RabbitMQ cluster.
 type RabbitMQOptions struct {
 	Size    int
 	Plugins []string // with rabbitmq_management the nodes have an HTTP address
 	Config  string   // more lines of rabbitmq.conf
-	Terms   string   // advanced.config, for what has no line there
-	Prefix  string   // of an installation from conda-forge, with its own Erlang; "": Debian's
+	Terms   string   // advanced.config, for settings that rabbitmq.conf cannot express
+	Prefix  string   // root of a conda-forge installation with its own Erlang; "" for Debian's
 	// Discover forms the cluster through peer discovery while the nodes boot, which is faster than joining them afterward.
 	Discover bool
 }
 
-// programs is the folder of rabbitmq-server and rabbitmqctl.
+// programs returns the directory of rabbitmq-server and rabbitmqctl.
 func (o *RabbitMQOptions) programs() string {
 	if o.Prefix == "" {
 		return RabbitMQTools
@@ -44,7 +43,7 @@ func (o *RabbitMQOptions) programs() string {
 	return filepath.Join(o.Prefix, "lib", "rabbitmq", "sbin")
 }
 
-// RunRabbitMQWith does the same with options.
+// RunRabbitMQWith is RunRabbitMQ with options.
 func RunRabbitMQWith(ctx context.Context, o RabbitMQOptions) (*Set, error) {
 	for _, f := range []string{"rabbitmq-server", "rabbitmqctl"} {
 		if !exists(filepath.Join(o.programs(), f)) {
@@ -87,8 +86,7 @@ func (s *Set) startRabbitMQ(ctx context.Context, o RabbitMQOptions) error {
 	return s.joinRabbitMQ(ctx)
 }
 
-// startPortMapper runs an epmd of our own, so that nothing of ours stays
-// behind in one that belongs to another user of the machine.
+// startPortMapper runs a private epmd, so the test leaves no registrations in another user's.
 func (s *Set) startPortMapper(prefix, port string) error {
 	program := "epmd"
 	if prefix != "" {
@@ -177,7 +175,7 @@ func RabbitMQCtl(ctx context.Context, node string, env []string, args ...string)
 	return nil
 }
 
-// joinRabbitMQ makes one cluster of the nodes.
+// joinRabbitMQ joins the nodes into one cluster.
 func (s *Set) joinRabbitMQ(ctx context.Context) error {
 	for _, n := range s.Nodes[1:] {
 		for _, args := range [][]string{{"stop_app"}, {"join_cluster", "r1@localhost"}, {"start_app"}} {

@@ -8,13 +8,13 @@ import (
 	"sync"
 )
 
-// Set is nodes that belong together and the folder that holds all of theirs.
+// Set is a group of nodes and the parent of their data directories.
 type Set struct {
 	Nodes []*Node
 	Dir   string
 
-	after []func() error // what ends after the nodes
-	keep  bool           // leave the folder
+	after []func() error // cleanup to run after the nodes stop
+	keep  bool           // do not remove the directory
 }
 
 // runSet creates a set in a new temporary directory and calls start. It closes the set if start fails.
@@ -39,7 +39,7 @@ func (s *Set) Addrs() []string {
 	return addrs
 }
 
-// Start starts every node that does not run and waits until all serve.
+// Start starts every stopped node and waits until all are ready.
 func (s *Set) Start(ctx context.Context) error {
 	for _, n := range s.Nodes {
 		if n.Running() {
@@ -52,15 +52,15 @@ func (s *Set) Start(ctx context.Context) error {
 	return s.AwaitReady(ctx)
 }
 
-// AwaitReady waits until every node's latest start serves.
+// AwaitReady waits until every node is ready for clients.
 func (s *Set) AwaitReady(ctx context.Context) error {
 	return s.each(func(n *Node) error { return n.AwaitReady(ctx) })
 }
 
-// Kill is kill -9 of all nodes at once.
+// Kill sends SIGKILL to all nodes at once.
 func (s *Set) Kill() error { return s.each((*Node).Kill) }
 
-// Stop is SIGTERM to all nodes at once.
+// Stop sends SIGTERM to all nodes at once.
 func (s *Set) Stop(ctx context.Context) error {
 	return s.each(func(n *Node) error { return n.Stop(ctx) })
 }
@@ -75,10 +75,10 @@ func (s *Set) each(do func(*Node) error) error {
 	return errors.Join(errs...)
 }
 
-// Keep leaves the folder, with logs and data, for whoever looks into a failure.
+// Keep preserves the logs and data after Close, for debugging.
 func (s *Set) Keep() { s.keep = true }
 
-// Close kills what runs and removes the folder.
+// Close kills all running nodes and removes the directory.
 func (s *Set) Close() error {
 	errs := []error{s.Kill()}
 	for _, end := range s.after {

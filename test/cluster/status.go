@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/test/httpcall"
 )
 
-// Status is a node's answer about itself and the cluster as it sees it.
+// Status is a node's view of itself and the cluster.
 type Status struct {
 	Name      string        `json:"name"`
 	ID        string        `json:"id"`
@@ -27,7 +27,7 @@ type Status struct {
 	Queues    []QueueStatus `json:"queues"`
 }
 
-// MetaStatus is who leads the meta group and who votes in it, by ServerID.
+// MetaStatus holds the meta group's leader and voters, by ServerID.
 type MetaStatus struct {
 	Leader    string   `json:"leader"`
 	Voters    []string `json:"voters"`
@@ -55,7 +55,7 @@ type GroupStatus struct {
 	Level     uint64   `json:"level"`
 }
 
-// QueueStatus is a queue: in a group, or at its home.
+// QueueStatus describes a queue and its queue group or home node.
 type QueueStatus struct {
 	VHost  string `json:"vhost"`
 	Name   string `json:"name"`
@@ -65,12 +65,12 @@ type QueueStatus struct {
 	Leader string `json:"leader"`
 }
 
-// Status asks the node over its socket.
+// Status fetches the node's status over its control socket.
 func (n *Node) Status(ctx context.Context) (Status, error) {
 	return n.status(ctx, "/status?queues=true")
 }
 
-// outline is Status without the queues, which take a node a while if they are many.
+// outline is Status without the queue list, which is slow for many queues.
 func (n *Node) outline(ctx context.Context) (Status, error) { return n.status(ctx, "/status") }
 
 func (n *Node) status(ctx context.Context, path string) (Status, error) {
@@ -79,7 +79,7 @@ func (n *Node) status(ctx context.Context, path string) (Status, error) {
 	return s, err
 }
 
-// Ask gets what the node's socket answers at a path. The caller closes it.
+// Ask sends a GET request to the node's control socket. The caller closes the returned body.
 func (n *Node) Ask(ctx context.Context, path string) (io.ReadCloser, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://warren"+path, nil)
 	if err != nil {

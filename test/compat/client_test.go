@@ -10,11 +10,10 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// waitLimit bounds every wait of a case.
+// waitLimit is the timeout for each wait in a test case.
 const waitLimit = 30 * time.Second
 
-// client is one case's connections: here through the node that the case is
-// tried on, there through another one.
+// client holds the connections of one test case, to the node under test and to a second node.
 type client struct {
 	*testing.T
 	addr, other string
@@ -40,13 +39,13 @@ func (c *client) on(conn *amqp.Connection) *amqp.Channel {
 	return ch
 }
 
-// here is a channel on a connection of its own through the node under test.
+// here opens a channel on a new connection to the node under test.
 func (c *client) here() *amqp.Channel { c.Helper(); return c.on(c.dial(c.addr)) }
 
-// there is the same through another node.
+// there opens a channel on a new connection to another node.
 func (c *client) there() *amqp.Channel { c.Helper(); return c.on(c.dial(c.other)) }
 
-// must ends the case on an error.
+// must fails the test case if err is not nil.
 func (c *client) must(err error) {
 	c.Helper()
 	if err != nil {
@@ -63,7 +62,7 @@ func (c *client) confirmed(d *amqp.DeferredConfirmation) {
 	}
 }
 
-// next is the next delivery.
+// next waits for the next delivery.
 func (c *client) next(deliveries <-chan amqp.Delivery) amqp.Delivery {
 	c.Helper()
 	select {
@@ -78,7 +77,7 @@ func (c *client) next(deliveries <-chan amqp.Delivery) amqp.Delivery {
 	return amqp.Delivery{}
 }
 
-// same compares.
+// same fails the test case unless got equals want.
 func same[T comparable](c *client, what string, got, want T) {
 	c.Helper()
 	if got != want {
@@ -86,7 +85,7 @@ func same[T comparable](c *client, what string, got, want T) {
 	}
 }
 
-// eventually asks again until it is so: for what the protocol does not announce.
+// eventually polls until the condition holds. Use it for changes that the protocol does not announce.
 func (c *client) eventually(what string, so func() bool) {
 	c.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// broker starts what is under test and ends it with the test.
+// broker starts the cluster under test and stops it when the test ends.
 func broker(t *testing.T) *cluster.Set {
 	t.Helper()
 	if out, err := exec.Command(python, "-c", "import pika").CombinedOutput(); err != nil {
@@ -44,11 +44,11 @@ func broker(t *testing.T) *cluster.Set {
 	return s
 }
 
-// rabbit says whether the cases are tried on RabbitMQ.
+// rabbit reports whether the tests run against RabbitMQ.
 func rabbit() bool { return os.Getenv("WARREN_COMPAT") == "rabbitmq" }
 
-// TestBroker runs all scripts against one cluster: first what single clients
-// see, through every node, then the tutorials, which end and restart all nodes.
+// TestBroker runs all scripts against one cluster: first the single-client cases through every node, then the
+// tutorials, which restart all nodes.
 func TestBroker(t *testing.T) {
 	s := broker(t)
 	t.Run("pika", func(t *testing.T) {
@@ -71,7 +71,7 @@ func TestBroker(t *testing.T) {
 	})
 }
 
-// tell makes a test of each case of a script.
+// tell reports each case of a script as a subtest.
 func tell(t *testing.T, where string, cases []Case) {
 	for _, c := range cases {
 		t.Run(where+"/"+c.Name, func(t *testing.T) {

@@ -13,11 +13,11 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// letters is how many messages die in each part of TestDeadLettersAreNotLost.
+// letters is the number of messages dead-lettered in each part of TestDeadLettersAreNotLost.
 const letters = 400
 
-// TestDeadLettersAreNotLost kills the node that leads a queue while its messages die,
-// and all nodes while dead letters wait for room: each arrives at least once.
+// TestDeadLettersAreNotLost kills a queue's leader during dead-lettering, and kills all nodes while the target queue is
+// full. Every message must arrive at least once.
 func TestDeadLettersAreNotLost(t *testing.T) {
 	if rabbit() {
 		t.Skip("RabbitMQ's classic queues promise nothing of the kind")
@@ -52,7 +52,8 @@ func killedLeader(c *client, s *cluster.Set) {
 	c.must(s.Start(c.Context()))
 }
 
-// killedFailures kills the leader while messages fail, each until it may no more: three times, not once more or less.
+// killedFailures kills the leader while messages are redelivered up to their delivery limit. Each must fail exactly
+// three times.
 func killedFailures(c *client, s *cluster.Set) {
 	dying, dead := c.mortal("delivery_limit", amqp.Table{"x-delivery-limit": 2})
 	c.fill(dying)
@@ -83,7 +84,8 @@ func killedFailures(c *client, s *cluster.Set) {
 	c.must(s.Start(c.Context()))
 }
 
-// killedDeaths is for deaths that need no consumer: the leader is killed as soon as the first has arrived.
+// killedDeaths tests dead-lettering that needs no consumer. It kills the leader when the first message reaches the
+// target.
 func killedDeaths(c *client, s *cluster.Set, reason string, args amqp.Table, deaths int) {
 	dying, dead := c.mortal(reason, args)
 	watching := c.there()
@@ -91,19 +93,19 @@ func killedDeaths(c *client, s *cluster.Set, reason string, args amqp.Table, dea
 	last := c.send(dying)
 	c.next(first)
 	c.must(s.Nodes[0].Kill())
-	c.must(watching.Close()) // it goes back
+	c.must(watching.Close()) // requeues the message
 	c.confirmed(last)
 	c.all(dead, reason, deaths)
 	c.must(s.Start(c.Context()))
 }
 
-// mortal makes a queue that the first node leads, and one for those that die in it.
+// mortal declares a queue led by the first node, and its dead-letter queue.
 func (c *client) mortal(reason string, args amqp.Table) (dying, dead string) {
 	c.Helper()
 	dying, dead = "dying-"+reason, "dead-"+reason
 	all := amqp.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead}
 	maps.Copy(all, args)
-	_, err := c.here().QueueDeclare(dying, true, false, false, false, all) // what n1 declares it leads
+	_, err := c.here().QueueDeclare(dying, true, false, false, false, all) // the declaring node, n1, becomes the leader
 	c.must(err)
 	_, err = c.there().QueueDeclare(dead, true, false, false, false, nil)
 	c.must(err)
@@ -133,19 +135,19 @@ func killedWaiting(c *client, s *cluster.Set) {
 	defer cancel()
 	c.must(s.Start(ctx))
 	c.must(s.AwaitReady(ctx))
-	c.eventually("all wait again", func() bool { return c.pending("waiting") == letters }) // once the queue is led
-	// A full queue lets one in at a time, and the pauses grow: with room they all go.
+	c.eventually("all wait again", func() bool { return c.pending("waiting") == letters }) // once the queue has a leader
+	// A full target accepts one message at a time, with growing backoff. Removing the limit lets all of them through.
 	same(c, "no limit", c.api(http.MethodDelete, limit, nil), "204")
 	c.all("full", "rejected", letters)
 }
 
-// fill publishes the numbers from 0 and waits for their confirms.
+// fill publishes messages numbered from 0 and waits for their confirms.
 func (c *client) fill(q string) {
 	c.Helper()
 	c.confirmed(c.send(q))
 }
 
-// send publishes the numbers from 0.
+// send publishes messages numbered from 0.
 func (c *client) send(q string) (last *amqp.DeferredConfirmation) {
 	c.Helper()
 	ch := c.there()
@@ -158,7 +160,7 @@ func (c *client) send(q string) (last *amqp.DeferredConfirmation) {
 	return last
 }
 
-// all takes messages until n numbers have come, each dead for this reason.
+// all consumes until it has seen n distinct messages, each dead-lettered for the given reason.
 func (c *client) all(q, reason string, n int) {
 	c.Helper()
 	ds := c.consume(c.there(), q, 100)

@@ -21,7 +21,7 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// defined is some of everything that a file of definitions holds; requests to the HTTP API make it.
+// defined lists HTTP API requests that create every kind of object in a definitions file.
 var defined = []struct{ request, body string }{
 	{"PUT vhosts/orders", `{"description":"what is ordered","tags":"production","default_queue_type":"quorum"}`},
 	{"PUT vhost-limits/orders/max-queues", `{"value":100}`},
@@ -49,10 +49,10 @@ var defined = []struct{ request, body string }{
 	{"PUT global-parameters/team", `{"value":{"name":"orders","members":[1,2]}}`},
 }
 
-// newer are the members of a category that RabbitMQ 3.10 does not know, and leaves out.
+// newer lists, by category, the fields that RabbitMQ 3.10 does not export.
 var newer = map[string][]string{"vhosts": {"description", "tags", "metadata", "limits"}, "queues": {"type"}}
 
-// TestRabbitMQTakesWhatWarrenExports: the way back is open.
+// Users must be able to migrate back to RabbitMQ.
 func TestRabbitMQTakesWhatWarrenExports(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -85,7 +85,7 @@ func TestRabbitMQTakesWhatWarrenExports(t *testing.T) {
 		}
 	}
 	for thing := range got {
-		if !want[thing] && !strings.Contains(thing, `"internal_cluster_id"`) { // which a cluster gives itself
+		if !want[thing] && !strings.Contains(thing, `"internal_cluster_id"`) { // each cluster generates its own ID
 			t.Errorf("RabbitMQ has made %s", thing)
 		}
 	}
@@ -109,7 +109,7 @@ func TestRabbitMQTakesWhatWarrenExports(t *testing.T) {
 	}
 }
 
-// definitions is what a broker exports.
+// definitions exports the broker's definitions.
 func (b *asked) definitions() string {
 	b.Helper()
 	code, text := b.send("guest", http.MethodGet, "/api/definitions", "")
@@ -119,7 +119,7 @@ func (b *asked) definitions() string {
 	return string(text)
 }
 
-// things are those of a file of definitions, each as a text that has its category.
+// things returns the objects in a definitions file, each as a string that includes its category.
 func things(t *testing.T, file string) map[string]bool {
 	t.Helper()
 	var categories map[string]any
@@ -128,11 +128,11 @@ func things(t *testing.T, file string) map[string]bool {
 	}
 	all := make(map[string]bool)
 	for category, list := range categories {
-		items, _ := list.([]any) // what is none says who wrote it
+		items, _ := list.([]any) // fields that are not lists only identify the exporter
 		for _, item := range items {
 			thing := item.(map[string]any)
 			maps.DeleteFunc(thing, func(member string, _ any) bool { return slices.Contains(newer[category], member) })
-			text, err := json.Marshal(thing) // in the order of its members
+			text, err := json.Marshal(thing) // sorts the keys
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -1,6 +1,5 @@
-// Package compat holds Warren to what existing clients expect: scripts for
-// Debian's python3-pika against real processes, through every node, which run
-// against RabbitMQ with WARREN_COMPAT=rabbitmq; what becomes of dead letters when
-// nodes are killed; and what an operator is told at the start. What both brokers
-// answer method by method is packages diff and scenarios below.
+// Package compat tests Warren against the expectations of existing clients. It runs python3-pika scripts through every
+// node of a real cluster, or against RabbitMQ with WARREN_COMPAT=rabbitmq. It also tests dead-lettering during node
+// failures, and the operator's first steps. The subpackages diff and scenarios compare the two brokers method by
+// method.
 package compat

@@ -12,13 +12,13 @@ import (
 	"github.com/warrenmq/warren/test/httpcall"
 )
 
-// publish sends one message and wants it confirmed.
+// publish sends one message and fails unless it is confirmed.
 func (c *client) publish(exchange, key string, p amqp.Publishing) {
 	c.Helper()
 	same(c, "confirmed", c.tried(exchange, key, p), true)
 }
 
-// tried sends one message and tells whether it was taken.
+// tried publishes one message and reports whether the broker acked it.
 func (c *client) tried(exchange, key string, p amqp.Publishing) bool {
 	c.Helper()
 	ch := c.here()
@@ -40,7 +40,7 @@ func (c *client) consume(ch *amqp.Channel, q string, prefetch int) <-chan amqp.D
 	return ds
 }
 
-// pending counts the messages of a queue that are not gone yet, as its listing has them.
+// pending returns the number of messages left in a queue, according to the queue listing.
 func (c *client) pending(q string) int {
 	c.Helper()
 	_, body := c.request(http.MethodGet, "/api/queues/%2F/"+q, nil)
@@ -51,7 +51,7 @@ func (c *client) pending(q string) int {
 	return listed.DeadLetters
 }
 
-// api makes a request of the management API and gives the status, and of an error what is told.
+// api sends a management API request and returns the status and any error message.
 func (c *client) api(method, path string, body any) string {
 	c.Helper()
 	status, answer := c.request(method, path, body)

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/test/script"
 )
 
-// TestTheOperatorsTutorial runs operator.sh where ports 5672 and 15672 are free for sure.
+// The test runs operator.sh in a network namespace, where ports 5672 and 15672 are always free.
 func TestTheOperatorsTutorial(t *testing.T) {
 	if rabbit() {
 		t.Skip("RabbitMQ's tools want its own folders")

@@ -24,11 +24,10 @@ import (
 
 var record = flag.Bool("record", false, "write to testdata what RabbitMQ answers")
 
-// recordedQueues has queues in use as RabbitMQ describes them, by their names.
+// recordedQueues holds RabbitMQ's API responses for queuesInUse, by queue name.
 const recordedQueues = "testdata/queues-3.10.json"
 
-// queuesInUse are declared, have a message with their consumer and two that wait, and are under a
-// policy and an operator policy.
+// Each of queuesInUse gets one unacknowledged message, two ready messages, a policy and an operator policy.
 var queuesInUse = map[string]struct {
 	durable   bool
 	arguments amqp.Table
@@ -40,7 +39,7 @@ var queuesInUse = map[string]struct {
 
 type object = map[string]any
 
-// TestQueuesInUseAreDescribedAsRabbitMQDoes compares what GET /api/queues/{vhost}/{name} has, member by member.
+// The test compares the response of GET /api/queues/{vhost}/{name} field by field.
 func TestQueuesInUseAreDescribedAsRabbitMQDoes(t *testing.T) {
 	if *record {
 		b, end, err := diff.StartRabbitMQ(t.Context())
@@ -71,7 +70,7 @@ func TestQueuesInUseAreDescribedAsRabbitMQDoes(t *testing.T) {
 	}
 }
 
-// otherMembers are those that differ, and why.
+// otherMembers maps each field that is expected to differ to the reason.
 var otherMembers = map[string]string{
 	"backing_queue_status":        "it is how Erlang's queues are made",
 	"garbage_collection":          "no queue is a process",
@@ -87,11 +86,11 @@ var otherMembers = map[string]string{
 	"message_bytes_ram":           "likewise",
 }
 
-// ofTheMoment are members whose values say where and when somebody looked.
+// ofTheMoment matches fields whose values depend on the node or the time.
 var ofTheMoment = regexp.MustCompile(`(^|\.)(node|leader|members\[\]|online\[\]|open_files|memory|consumer_capacity|consumer_utilisation|rate|channel_details\..*)$`)
 
-// compareMembers tells of members that one lacks, or that are of another type or, if they are
-// no matter of time and place, have another value.
+// compareMembers calls differ for each field that is missing on one side or has a different type or value. Values of
+// fields that match ofTheMoment are ignored.
 func compareMembers(path string, theirs, ours any, differ func(member, theirs, ours string)) {
 	if ofTheMoment.MatchString(path) {
 		if reflect.TypeOf(theirs) != reflect.TypeOf(ours) {
@@ -128,7 +127,7 @@ func compareMembers(path string, theirs, ours any, differ func(member, theirs, o
 	}
 }
 
-// described puts the queues into use, and returns what is said of them then.
+// described sets up queuesInUse and returns their API responses.
 func described(t *testing.T, addr, api string) map[string]object {
 	t.Helper()
 	conn, err := amqp.Dial("amqp://guest:guest@" + addr)
@@ -175,7 +174,7 @@ func described(t *testing.T, addr, api string) map[string]object {
 			consumers, _ := j["consumer_details"].([]any)
 			stats, _ := j["message_stats"].(object)
 			if j["messages_ready"] == 2.0 && j["messages_unacknowledged"] == 1.0 && len(consumers) == 1 && stats["publish"] == 3.0 && stats["deliver"] == 1.0 {
-				delete(j, "idle_since") // which only comes after a while
+				delete(j, "idle_since") // appears only after a delay
 				list[name] = j
 				break
 			}

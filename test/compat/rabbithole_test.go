@@ -18,22 +18,21 @@ import (
 	"github.com/warrenmq/warren/test/httpcall"
 )
 
-// rabbitHole is the Go client of RabbitMQ's HTTP API, whose own tests speak to a
-// broker on the usual ports of this machine.
+// rabbitHole is the Go client for RabbitMQ's HTTP API. Its tests expect a local broker on the default ports.
 const rabbitHole = "github.com/michaelklishin/rabbit-hole/v3@v3.5.0"
 
-// foreign are its tests that need what Warren does not have, by a part of their names.
+// foreign lists, by name substring, the rabbit-hole tests that need features Warren lacks.
 var foreign = map[string]string{
 	"PUT /api/parameters/{component}/{vhost}/{name} when": "the first of these leaves its upstream behind",
 }
 
 const (
 	insideLimit = 4 * time.Minute
-	// lastWords is how long the output of what was ended is waited for.
+	// lastWords is how long to wait for the output of a killed process.
 	lastWords = 5 * time.Second
 )
 
-// inNamespace says that this process has a network of its own.
+// inNamespace is the environment variable that marks a process as running in its own network namespace.
 const inNamespace = "WARREN_TEST_NAMESPACE"
 
 // TestRabbitHole runs the client's own tests in a network namespace, where the usual
@@ -112,7 +111,7 @@ func rabbitHoleInside(t *testing.T) {
 	judge(t, report, out)
 }
 
-// judge compares the failures with those that are expected.
+// judge compares the actual failures with the expected ones.
 func judge(t *testing.T, report string, out []byte) {
 	t.Helper()
 	var suites []struct {

@@ -2,15 +2,15 @@ package compat
 
 import "fmt"
 
-// request is how a route is tried: on what is there, so that whoever is let in gets what it asks for.
+// request describes how to call a route. It targets existing objects, so it succeeds for any authorized user.
 type request struct {
-	what   string // of several for a route
-	path   string // "": as usual has it
-	body   string // {name} stands for a variable here, too
-	before string // another request that is made first, each time
+	what   string // distinguishes several requests for one route
+	path   string // "" for the default path
+	body   string // {name} is expanded as in the path
+	before string // setup request, sent before each attempt
 }
 
-// requests are those of routes that need more than the usual path.
+// requests covers the routes that need more than the default path.
 var requests = map[string][]request{
 	"PUT /api/cluster-name":                {{body: `{"name":"n"}`}},
 	"POST /api/all-configuration":          {{body: `{}`}},
@@ -113,7 +113,7 @@ func messageFor(key string) string {
 	return fmt.Sprintf(`{"routing_key":%q,"properties":{},"payload":"m","payload_encoding":"string"}`, key)
 }
 
-// usual are the values of variables, by themselves or with the last word of the path before them.
+// usual holds the default values of path variables, keyed by the variable alone or with the preceding path segment.
 var usual = map[string]string{
 	"topic": "t", "client_id": "c", "message_id": "m", "number": "99999",
 	"vhost": "v", "queue": "q", "exchange": "x", "source": "x", "q destination": "q", "e destination": "y", "props": "k", "user": "target",
@@ -123,7 +123,7 @@ var usual = map[string]string{
 	"kind": "shovel", "id": "none", "links name": "none", "vhost name": "none", "federation-upstreams name": "none",
 }
 
-// there is what all requests are about.
+// there lists the setup requests that create the objects under test.
 var there = []string{
 	"PUT /api/vhosts/v {}", "PUT /api/permissions/v/guest " + all, "PUT /api/users/target " + target, "PUT /api/permissions/v/target " + all,
 	"PUT /api/topic-permissions/v/target " + aTopic, `PUT /api/user-limits/target/max-channels {"value":100}`, `PUT /api/vhost-limits/v/max-queues {"value":100}`,

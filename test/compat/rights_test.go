@@ -22,9 +22,8 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// The authorization matrix has a line for each route of the HTTP API, and in it a cell for each
-// combination of a tag and of permissions. It is what RabbitMQ answered, and, for what RabbitMQ 3.10
-// does not have or is to be otherwise here, what ownRights says.
+// The authorization matrix has a row for each HTTP API route and a cell for each combination of tag and permissions. It
+// is recorded from RabbitMQ. ownRights covers routes that RabbitMQ 3.10 lacks or that deliberately differ.
 const (
 	recordedRights = "testdata/rights-3.10.txt"
 	ownRights      = "testdata/rights.txt"
@@ -46,7 +45,7 @@ const rightsHead = `# Whom RabbitMQ 3.10 lets in: go test ./test/compat -run Rig
 
 `
 
-// refusals are the cells of who is not let in, by status and reason.
+// refusals maps the status and reason of a denied request to its matrix cell.
 var refusals = map[string]byte{
 	"401 ": '?', "401 Login failed": 'l', "401 Not management user": 't', "401 User not authorised to access virtual host": 'v',
 	"401 User not authorised to access object": 'o', "401 Not monitor user": 'm', "401 Not administrator user": 'a', "401 Access refused.": 'r',
@@ -60,11 +59,11 @@ var refusals = map[string]byte{
 	"401 access to exchange 'amq.default' in vhost 'v' refused for user 'user'":                      'D',
 }
 
-// whichAccess is missing is what RabbitMQ says since 3.12.
+// whichAccess matches the missing permission, which RabbitMQ names since 3.12.
 var whichAccess = regexp.MustCompile(`(configure|write|read) access`)
 
-// open is all that strangers are let at: four health checks. Beside the API there are the page's files and its way to
-// an identity provider, which hold nothing of the cluster.
+// open lists the only API routes that need no authentication: four health checks. The UI assets and the OAuth login
+// flow are also public, but expose no cluster data.
 var open = []string{
 	"GET /api/health/checks/below-node-connection-limit",
 	"GET /api/health/checks/is-in-service",
@@ -72,20 +71,20 @@ var open = []string{
 	"GET /api/health/checks/ready-to-serve-clients",
 }
 
-// asked is a broker whose answers make a matrix.
+// asked is a broker whose responses fill an authorization matrix.
 type asked struct {
 	*testing.T
 	http, amqp string
-	ours       bool              // it serves all routes, and answers HEAD wherever it answers GET
-	values     map[string]string // of variables that only it knows
-	users      []string          // of the matrix, named for their tags and permissions
-	client     *amqp.Connection  // by the user target
+	ours       bool              // true for Warren, which serves all routes and supports HEAD wherever it supports GET
+	values     map[string]string // broker-specific values of path variables
+	users      []string          // named after their tags and permissions
+	client     *amqp.Connection  // logged in as the user "target"
 }
 
-// permissions are what users may in the virtual host: configure, write, read, as the letters say.
+// permissions lists the combinations of configure (c), write (w) and read (r) permission in the virtual host.
 var permissions = []string{"outside", "---", "--r", "-w-", "-wr", "c--", "c-r", "cw-", "cwr"}
 
-// prepare makes what requests are about, and the users who make them.
+// prepare creates the objects and users for the requests.
 func (b *asked) prepare(also ...string) {
 	for _, r := range append(there, also...) {
 		b.must(r)
@@ -108,7 +107,7 @@ func (b *asked) prepare(also ...string) {
 	_, b.values["port"], _ = net.SplitHostPort(b.http)
 }
 
-// must has guest do what cannot fail; to delete what is not there is no failure.
+// must sends a request as guest and fails the test on an error. Deleting a missing object is not an error.
 func (b *asked) must(r string) {
 	b.Helper()
 	method, rest, _ := strings.Cut(r, " ")
@@ -127,7 +126,8 @@ func (b *asked) get(path string, into any) {
 	}
 }
 
-// send makes a request as a user whose password is the name, or as nobody. Code 0: there was no answer.
+// send sends a request as user, whose password equals the name, or anonymously. It returns code 0 if there was no
+// response.
 func (b *asked) send(user, method, path, body string) (code int, answer []byte) {
 	b.Helper()
 	r, err := http.NewRequestWithContext(b.Context(), method, "http://"+b.http+path, strings.NewReader(body))
@@ -136,7 +136,7 @@ func (b *asked) send(user, method, path, body string) (code int, answer []byte) 
 	}
 	r.Header.Set("Content-Type", "application/json")
 	switch {
-	case path == "/api/login" && method == http.MethodPost: // its credentials stand in a form
+	case path == "/api/login" && method == http.MethodPost: // takes the credentials as form fields
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		r.Body = io.NopCloser(strings.NewReader(url.Values{"username": {user}, "password": {user}}.Encode()))
 		r.ContentLength = -1
@@ -144,12 +144,12 @@ func (b *asked) send(user, method, path, body string) (code int, answer []byte) 
 		r.SetBasicAuth(user, user)
 	}
 	resp, err := http.DefaultClient.Do(r)
-	if err != nil { // RabbitMQ 3.10 gives up on some requests, whoever sends them
+	if err != nil { // RabbitMQ 3.10 drops some requests, regardless of the user
 		b.Logf("%s %s: %v", method, path, err)
 		return 0, nil
 	}
 	defer resp.Body.Close()
-	if resp.Header.Get("Content-Type") == "text/event-stream" { // which does not end
+	if resp.Header.Get("Content-Type") == "text/event-stream" { // the body never ends
 		return resp.StatusCode, nil
 	}
 	if answer, err = io.ReadAll(resp.Body); err != nil {
@@ -158,7 +158,7 @@ func (b *asked) send(user, method, path, body string) (code int, answer []byte) 
 	return resp.StatusCode, answer
 }
 
-// pathOf is the usual path of a route.
+// pathOf returns the default path for a route pattern.
 func (b *asked) pathOf(pattern string) string {
 	b.Helper()
 	segments, last := strings.Split(pattern, "/"), ""
@@ -178,11 +178,11 @@ func (b *asked) pathOf(pattern string) string {
 	return strings.Join(segments, "/")
 }
 
-// connect has the user target connected, with a channel and a consumer of a queue of its own.
+// connect logs in as the user "target", opens a channel and consumes from a dedicated queue.
 func (b *asked) connect() {
 	b.Helper()
 	if b.client != nil {
-		b.client.Close() // which the broker may have done
+		b.client.Close() // the broker may have closed it already
 	}
 	var (
 		ch  *amqp.Channel
@@ -209,10 +209,10 @@ func (b *asked) connect() {
 	})
 }
 
-// clients are paths that show them.
+// clients matches the paths that expose client connections and their resources.
 var clients = regexp.MustCompile(`/(connections|channels|consumers|users/{user}/queues)`)
 
-// row asks for a route as a stranger and as each user.
+// row calls a route anonymously and as each user.
 func (b *asked) row(line string, x request) string {
 	b.Helper()
 	method, pattern, _ := strings.Cut(line, " ")
@@ -239,7 +239,7 @@ func (b *asked) row(line string, x request) string {
 	return row.String() + "  " + strings.Join(codes, ",")
 }
 
-// try has a user ask, and returns its cell and, if it was let in, the status.
+// try sends a request as user. It returns the matrix cell and, if access was granted, the status.
 func (b *asked) try(user, method, path, body string) (cell byte, let string) {
 	b.Helper()
 	code, answer := b.send(user, method, path, body)
@@ -276,7 +276,7 @@ func (b *asked) matrix(lines []string) map[string]string {
 			b.connect()
 		}
 		if code, _ := b.send("", method, b.pathOf(pattern), ""); !b.ours && (code == http.StatusNotFound || code == http.StatusMethodNotAllowed) {
-			continue // before anybody is asked who it is
+			continue // rejected before authentication
 		}
 		tried := requests[line]
 		if tried == nil {
@@ -289,7 +289,7 @@ func (b *asked) matrix(lines []string) map[string]string {
 	return rows
 }
 
-// routes are METHOD /pattern of all that a node serves, by its own table.
+// routes returns "METHOD /pattern" for each entry in the node's route table.
 func (b *asked) routes() (lines []string) {
 	var api struct{ Paths map[string]map[string]any }
 	b.get("/api/warren/openapi.json", &api)
@@ -302,7 +302,7 @@ func (b *asked) routes() (lines []string) {
 	return lines
 }
 
-// byPath orders lines by their paths, and so that what is made goes later.
+// byPath orders routes by path, with creation before deletion.
 func byPath(a, b string) int {
 	methods := []string{http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete}
 	m1, p1, _ := strings.Cut(a, " ")
@@ -310,7 +310,7 @@ func byPath(a, b string) int {
 	return cmp.Or(strings.Compare(p1, p2), cmp.Compare(slices.Index(methods, m1), slices.Index(methods, m2)))
 }
 
-// rights reads a matrix.
+// rights reads an authorization matrix from a file.
 func rights(t *testing.T, file string) map[string]string {
 	t.Helper()
 	text, err := os.ReadFile(file)
@@ -331,7 +331,7 @@ func rights(t *testing.T, file string) map[string]string {
 	return rows
 }
 
-// recordRights asks a RabbitMQ instead.
+// recordRights records the authorization matrix from RabbitMQ.
 func recordRights(t *testing.T, routes []string) {
 	t.Helper()
 	b, end, err := diff.StartRabbitMQ(t.Context())
@@ -350,7 +350,7 @@ func recordRights(t *testing.T, routes []string) {
 	}
 }
 
-// TestRightsAreAsTheMatrixHasThem has every combination of a tag and of permissions ask for every route.
+// The test calls every route with every combination of tag and permissions.
 func TestRightsAreAsTheMatrixHasThem(t *testing.T) {
 	n := live.Start(t, node.Config{}, "n1")[0]
 	warren := asked{T: t, http: n.HTTP, amqp: n.AMQP, ours: true}

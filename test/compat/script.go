@@ -9,17 +9,17 @@ import (
 	"github.com/warrenmq/warren/test/script"
 )
 
-// python is Debian's, which has Debian's pika; others on the PATH may not.
+// python is the system interpreter. Others on the PATH may not see Debian's pika.
 const python = "/usr/bin/python3"
 
 // scriptLimit bounds one run of a script.
 const scriptLimit = 3 * time.Minute
 
-// Case is what a script says about one of its cases.
+// Case is the result of one test case in a script.
 type Case = script.Case
 
-// Script runs one of the scripts in this folder. The error is about the
-// script as a whole; what failed in it is told case by case.
+// Script runs a script in this directory. Failed cases are reported in the results. An error means that the script
+// itself failed.
 func Script(ctx context.Context, name string, args ...string) ([]Case, error) {
 	root, err := cluster.Root()
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// TestRefusalsToStart: what an operator gets wrong is one clear line and exit code 1.
+// An operator's mistake must produce one clear error line and exit code 1.
 func TestRefusalsToStart(t *testing.T) {
 	if rabbit() {
 		t.Skip("RabbitMQ has lines of its own")
@@ -118,7 +118,7 @@ func start(t *testing.T, args []string) (code int, out string) {
 	return cmd.ProcessState.ExitCode(), buf.String()
 }
 
-// newerFolder is the folder of a node, marked as a later format's.
+// newerFolder returns a data directory marked with a newer format version.
 func newerFolder(t *testing.T) string {
 	t.Helper()
 	w, err := cluster.Run(limit(t, 30*time.Second), cluster.Options{Size: 1})

@@ -9,15 +9,14 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// Styles is the call styles of pika: of its 0.x tutorials and of today's.
+// Styles lists pika's calling conventions: the 0.x tutorials' and the current one.
 var Styles = [...]string{"old", "new"}
 
 // restartLimit is how long a killed cluster may take to serve again.
 const restartLimit = 60 * time.Second
 
-// Tutorial runs every shape in both styles with publisher and consumer on every
-// pair of nodes, and the durable queue across an end of all nodes. It tells
-// each script's cases, and returns at the first script that cannot go on.
+// Tutorial runs every tutorial in both styles, with publisher and consumer on every pair of nodes. It also tests a
+// durable queue across a full cluster restart. It reports each script's cases and stops at the first script error.
 func Tutorial(ctx context.Context, s *cluster.Set, end func() error, tell func(where string, cases []Case)) error {
 	for _, style := range Styles {
 		for i, p := range s.Nodes {
@@ -33,8 +32,7 @@ func Tutorial(ctx context.Context, s *cluster.Set, end func() error, tell func(w
 	return durable(ctx, s, end, tell)
 }
 
-// durable declares and publishes through each node, ends all of them, starts
-// them again, and consumes through the next node.
+// durable declares and publishes through each node, restarts all nodes, and consumes through the next node.
 func durable(ctx context.Context, s *cluster.Set, end func() error, tell func(string, []Case)) error {
 	each := func(shape string) error {
 		for _, style := range Styles {
@@ -63,7 +61,7 @@ func durable(ctx context.Context, s *cluster.Set, end func() error, tell func(st
 	return each("durable_receive")
 }
 
-// Failures joins what failed.
+// Failures joins the failed cases into one error.
 func Failures(where string, cases []Case) error {
 	var errs []error
 	for _, c := range cases {

@@ -1,5 +1,5 @@
-// Package compose runs the compose file on a real Docker engine: that it comes up by itself,
-// and that nothing confirmed is lost through its balancer while its nodes are killed and cut off.
+// Package compose runs the Compose file on a real Docker engine. It checks that the cluster forms unattended, and that
+// clients of the load balancer lose no confirmed message while nodes are killed or partitioned.
 package compose
 
 import (
@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	limit = 8 * time.Minute // a minute or two, where nothing else runs
+	limit = 8 * time.Minute // takes a minute or two on an idle machine
 	queue = "orders"
-	// more is how many messages that were sent after a fault must be confirmed while it lasts.
+	// more is the number of new messages that must be confirmed during each fault.
 	more = 200
 )
 

@@ -16,12 +16,12 @@ import (
 var required = flag.Bool("engine", false, "fail where no Docker engine can be had, instead of leaving the test out")
 
 const (
-	engineLimit = 60 * time.Second // until a started engine answers
+	engineLimit = 60 * time.Second // startup timeout for the Docker engine
 	askEvery    = 200 * time.Millisecond
 )
 
-// engine makes sure that a Docker engine answers this process: the one that does already, or one
-// that is started for the test, with a folder and a socket of its own, and ends with it.
+// engine ensures that a Docker engine is available. If none is running, it starts one with a private directory and
+// socket for the duration of the test.
 func engine(t *testing.T) {
 	t.Helper()
 	if answers(t.Context()) == nil {
@@ -45,7 +45,7 @@ func startEngine(t *testing.T) error {
 	if err != nil {
 		return fmt.Errorf("none runs, and none is installed: %w", err)
 	}
-	dir, err := os.MkdirTemp("", "engine-") // short: sockets lie below it
+	dir, err := os.MkdirTemp("", "engine-") // kept short, because socket paths have a length limit
 	if err != nil {
 		return fmt.Errorf("folder of the engine: %w", err)
 	}
@@ -62,26 +62,26 @@ func startEngine(t *testing.T) error {
 	socket := "unix://" + filepath.Join(dir, "sock")
 	cmd := exec.Command(program, "--data-root", filepath.Join(dir, "data"), "--exec-root", filepath.Join(dir, "exec"),
 		"--pidfile", filepath.Join(dir, "pid"), "--host", socket,
-		"--bridge", "none", "--iptables=false", "--ip-forward=false") // containers of one network need nothing of the machine's
+		"--bridge", "none", "--iptables=false", "--ip-forward=false") // containers on one network need no host networking
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // an interrupt lets the test take its containers down first
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // survive Ctrl-C, so the test can remove its containers first
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start of the engine: %w", err)
 	}
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_ = cmd.Wait() // its log says why
+		_ = cmd.Wait() // the cause is in the engine's log
 	}()
 	t.Cleanup(func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM) // it may have ended by itself
+		_ = cmd.Process.Signal(syscall.SIGTERM) // it may have exited already
 		<-ended
 	})
 	t.Setenv("DOCKER_HOST", socket)
 	return awaitEngine(t.Context(), ended, log.Name())
 }
 
-// awaitEngine returns when the engine answers, or says what it wrote last.
+// awaitEngine waits for the engine to respond. On failure, the error includes the end of its log.
 func awaitEngine(ctx context.Context, ended <-chan struct{}, log string) error {
 	ctx, cancel := context.WithTimeout(ctx, engineLimit)
 	defer cancel()
@@ -104,7 +104,7 @@ func awaitEngine(ctx context.Context, ended <-chan struct{}, log string) error {
 	return nil
 }
 
-// output runs a command; what it wrote to standard error is part of the error.
+// output runs a command and includes its stderr in any error.
 func output(cmd *exec.Cmd) (string, error) {
 	var wrong strings.Builder
 	cmd.Stderr = &wrong

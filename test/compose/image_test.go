@@ -11,16 +11,16 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// service is what the compose file says about where one's image comes from.
+// service is a service definition in the Compose file.
 type service struct {
 	Image      string
 	Build      any
 	PullPolicy string `json:"pull_policy"`
-	DependsOn  any    `json:"depends_on"` // names, or an object by name
+	DependsOn  any    `json:"depends_on"` // a list of names, or an object keyed by name
 	Volumes    []string
 }
 
-// Compose builds all at once, and of two that build the same image one fails: "image already exists".
+// Compose builds services in parallel. If two build the same image, one fails with "image already exists".
 func TestOneServiceBuildsTheImageOfAll(t *testing.T) {
 	all := services(t)
 	var builders []string
@@ -50,9 +50,9 @@ func TestOneServiceBuildsTheImageOfAll(t *testing.T) {
 	}
 }
 
-// A container that is made anew keeps what is in volumes with a name, and nothing else.
+// Only named volumes survive when a container is re-created.
 func TestEachNodeStoresInAVolumeOfItsOwn(t *testing.T) {
-	const folder = "/var/lib/warren" // as the Dockerfile has it
+	const folder = "/var/lib/warren" // matches the Dockerfile
 	all, users := services(t), make(map[string]string)
 	for _, node := range nodes {
 		var volume string
@@ -80,7 +80,7 @@ func dependsOn(s service, name string) bool {
 	return false
 }
 
-// services are those of the compose file.
+// services returns the services in the Compose file.
 func services(t *testing.T) map[string]service {
 	t.Helper()
 	root, err := cluster.Root()
@@ -92,7 +92,7 @@ func services(t *testing.T) map[string]service {
 	return file.Services
 }
 
-// read reads a file with Debian's YAML, as the product has none.
+// read parses a YAML file with Debian's parser, because the module has no YAML dependency.
 func read(t *testing.T, file string, into any) {
 	t.Helper()
 	const program = `import json, sys, yaml; json.dump(yaml.safe_load(open(sys.argv[1])), sys.stdout)`

@@ -10,11 +10,11 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// metricsPort is where each node tells Prometheus.
+// metricsPort is each node's Prometheus port.
 const metricsPort = ":15692"
 
-// monitors reads the file as `docker compose --profile monitoring` does. That it is left out else shows when
-// all is up: nobody here has its images.
+// monitors validates the file with `docker compose --profile monitoring`. The profile's images are unavailable in
+// tests, so a successful `up` shows that it is off by default.
 func (p *project) monitors(ctx context.Context, t *testing.T) {
 	t.Helper()
 	services := strings.Fields(p.must(ctx, t, p.compose("--profile", "monitoring", "config", "--services")...))
@@ -25,8 +25,7 @@ func (p *project) monitors(ctx context.Context, t *testing.T) {
 	}
 }
 
-// The images of the profile "monitoring" are others': what can go wrong here is that a file is mounted
-// where nobody looks for it, or names a service that is called otherwise.
+// The monitoring profile uses third-party images, so this test checks only mount paths and service names.
 func TestMonitoringFindsItsFilesAndTheNodes(t *testing.T) {
 	root, err := cluster.Root()
 	if err != nil {
@@ -34,7 +33,7 @@ func TestMonitoringFindsItsFilesAndTheNodes(t *testing.T) {
 	}
 	folder := filepath.Join(root, filepath.Dir(composeFile))
 	all := services(t)
-	at := func(service, inside string) string { // where a file of the container comes from
+	at := func(service, inside string) string { // maps a container path to its source on the host
 		for _, v := range all[service].Volumes {
 			source, mount, _ := strings.Cut(v, ":")
 			mount, _, _ = strings.Cut(mount, ":")

@@ -21,28 +21,28 @@ import (
 const (
 	composeFile = "deploy/compose/docker-compose.yml"
 	dockerfile  = "deploy/docker/Dockerfile"
-	// takedown is how long containers, volumes and networks may take to go.
+	// takedown is the timeout for removing containers, volumes and networks.
 	takedown = time.Minute
-	// pageLimit is how long one try of the management page may take.
+	// pageLimit is the timeout for one request to the management UI.
 	pageLimit = 5 * time.Second
 )
 
 // nodes are the services that store messages.
 var nodes = []string{"node1", "node2", "node3"}
 
-// project is what `docker compose up` has started.
+// project is a running Compose project.
 type project struct {
 	name    string
-	sources string   // a copy, of which it is built
+	sources string   // copy of the source tree to build from
 	command []string // docker compose, or docker-compose
 	env     []string
-	ids     map[string]string // of the nodes' containers
+	ids     map[string]string // container IDs by node
 
 	amqp, management, stomp, mqtt string // where the balancer listens
 }
 
-// up does what `docker compose up` does in a clean clone, image and all, under a name and ports of
-// the test's own, and returns when clients are served. It is all gone with the test.
+// up runs `docker compose up`, including the image build, in a clean copy of the tree with a unique project name and
+// ports. It returns when clients can connect. Everything is removed when the test ends.
 func up(ctx context.Context, t *testing.T) *project {
 	t.Helper()
 	p := &project{name: fmt.Sprintf("warren-test-%d", os.Getpid()), command: []string{"docker-compose"}, ids: make(map[string]string)}
@@ -65,7 +65,7 @@ func up(ctx context.Context, t *testing.T) *project {
 	return p
 }
 
-// clone has the sources, of which the image is built. The compiler's image comes from a registry, or is made here.
+// clone copies the sources for the image build. The Go builder image is pulled or built locally.
 func (p *project) clone(ctx context.Context, t *testing.T) {
 	t.Helper()
 	p.sources = t.TempDir()
@@ -122,15 +122,14 @@ func (p *project) must(ctx context.Context, t *testing.T, args ...string) string
 	return strings.TrimSpace(out)
 }
 
-// manages waits until the management page answers through the balancer, which may lead to a node
-// that has just gone.
+// manages waits until the management UI responds through the load balancer, which may still route to a dead node.
 func (p *project) manages(ctx context.Context, t *testing.T) {
 	t.Helper()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.management+"/", http.NoBody)
 	if err != nil {
 		t.Fatal(err)
 	}
-	anew := http.Client{Timeout: pageLimit, Transport: &http.Transport{DisableKeepAlives: true}} // it may come to another node
+	anew := http.Client{Timeout: pageLimit, Transport: &http.Transport{DisableKeepAlives: true}} // each new connection may reach another node
 	again := time.NewTicker(100 * time.Millisecond)
 	defer again.Stop()
 	for {
@@ -150,7 +149,7 @@ func (p *project) manages(ctx context.Context, t *testing.T) {
 	}
 }
 
-// whole waits until a node that was away serves, and every node sees that all others run.
+// whole waits until the returning node is ready and every node sees all others as running.
 func (p *project) whole(ctx context.Context, t *testing.T, back string) {
 	t.Helper()
 	p.must(ctx, t, "docker", "exec", p.ids[back], "rabbitmqctl", "-q", "await_startup", "-t", "60")

@@ -31,7 +31,7 @@ func TestANodeRunsFromTheImage(t *testing.T) {
 	})
 	run := func() {
 		p.must(ctx, t, "docker", "run", "-d", "--name", p.name, "--hostname", "n1", "-v", p.name+":/var/lib/warren",
-			"--health-interval", "1s", p.name) // else the image asks every ten seconds
+			"--health-interval", "1s", p.name) // the image's default is ten seconds
 	}
 	run()
 	tool := func(args ...string) string {
@@ -39,7 +39,7 @@ func TestANodeRunsFromTheImage(t *testing.T) {
 	}
 	tool("await_startup", "-t", "60")
 	if process := strings.Fields(p.must(ctx, t, "docker", "top", p.name, "-eo", "pid,uid,gid")); len(process) != 6 || process[4] != "999" || process[5] != "999" {
-		t.Errorf("there runs %v, want one process of user 999", process) // below the names of the columns
+		t.Errorf("there runs %v, want one process of user 999", process) // the first line is the column header
 	}
 	p.healthy(ctx, t)
 	tool("declare_queue", "kept")
@@ -53,7 +53,7 @@ func TestANodeRunsFromTheImage(t *testing.T) {
 	}
 }
 
-// healthy waits until the engine has heard from the image's own check that all is well.
+// healthy waits until the image's health check passes.
 func (p *project) healthy(ctx context.Context, t *testing.T) {
 	t.Helper()
 	tick := time.NewTicker(askEvery)

@@ -21,11 +21,10 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// TestEverySelectorFindsSeries scrapes three nodes as Prometheus does, and looks for what each
-// panel and each alert selects: on every node, or on one for what only some have. A real Prometheus
-// evaluates them, too.
+// TestEverySelectorFindsSeries scrapes three nodes and checks that the selectors of every panel and alert match a
+// series on each node, or on at least one for leader-only metrics. A real Prometheus also evaluates the queries.
 func TestEverySelectorFindsSeries(t *testing.T) {
-	if _, err := cluster.Binary(); err != nil { // which takes its time
+	if _, err := cluster.Binary(); err != nil { // build before the timeout starts
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -54,7 +53,7 @@ func TestEverySelectorFindsSeries(t *testing.T) {
 		}
 		for _, q := range queries {
 			n, err := real.count(ctx, q.Expr)
-			if quiet := strings.HasSuffix(file, ".yml"); err != nil || (n == 0 && !quiet) { // no alert is to find anything
+			if quiet := strings.HasSuffix(file, ".yml"); err != nil || (n == 0 && !quiet) { // alert queries are expected to be empty
 				t.Errorf("%s: %s: Prometheus finds %d series, %v: %s", file, q.Where, n, err, q.Expr)
 			}
 			selectors, err := q.Selectors()
@@ -70,7 +69,7 @@ func TestEverySelectorFindsSeries(t *testing.T) {
 	}
 }
 
-// TestEveryAlertIsExplained: whoever is woken by one reads in it what to do, and finds it in the documents.
+// Every alert must tell the on-call operator what to do, and must appear in the manual.
 func TestEveryAlertIsExplained(t *testing.T) {
 	const document = "../../docs/operate/monitoring.md"
 	text, err := os.ReadFile(document)
@@ -99,7 +98,7 @@ func TestEveryAlertIsExplained(t *testing.T) {
 	}
 }
 
-// onLeadersAlone tells the metrics that only nodes have which lead something.
+// onLeadersAlone reports whether only leaders export the metric.
 func onLeadersAlone(name string) bool {
 	return slices.Contains([]string{"rabbitmq_raft_commit_latency_seconds", "warren_raft_follower_lag_entries"}, name)
 }
@@ -113,8 +112,8 @@ func found(s *parser.VectorSelector, nodes [][]labels.Labels) (at int) {
 	return at
 }
 
-// joined makes sure that a scrape has the one series that RabbitMQ's panels join with: two would
-// be an error in Prometheus, none an empty panel.
+// joined checks that a scrape has exactly one of the series that RabbitMQ's panels join on. Two would be a query error,
+// and none an empty panel.
 func joined(t *testing.T, node string, series []labels.Labels) {
 	t.Helper()
 	var identities []labels.Labels
@@ -129,7 +128,7 @@ func joined(t *testing.T, node string, series []labels.Labels) {
 	}
 }
 
-// wellNamed holds Warren's own names against Prometheus's rules.
+// wellNamed checks Warren's own metric names against the Prometheus naming rules.
 func wellNamed(t *testing.T, ctx context.Context, n *cluster.Node) {
 	t.Helper()
 	problems, err := promlint.New(strings.NewReader(get(t, ctx, n, "/metrics", "text/plain"))).Lint()
@@ -162,7 +161,7 @@ func get(t *testing.T, ctx context.Context, n *cluster.Node, path, accept string
 	return string(body)
 }
 
-// scrape reads a node's series, as OpenMetrics has them.
+// scrape reads a node's series in OpenMetrics format.
 func scrape(t *testing.T, ctx context.Context, n *cluster.Node, path string) (list []labels.Labels) {
 	t.Helper()
 	body := get(t, ctx, n, path, "application/openmetrics-text;version=1.0.0")

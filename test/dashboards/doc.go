@@ -1,5 +1,5 @@
-// Package dashboards holds the dashboards and alert rules against a live cluster: RabbitMQ's, of
-// which testdata lists what they select, and Warren's own under deploy/.
+// Package dashboards tests dashboards and alert rules against a live cluster: Warren's own under deploy/, and
+// RabbitMQ's, whose selectors are listed in testdata.
 //
-// It is a module of its own, so that Prometheus's parser is no dependency of the product.
+// It is a separate module so that the product does not depend on the Prometheus parser.
 package dashboards

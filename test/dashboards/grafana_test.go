@@ -14,8 +14,8 @@ import (
 	"github.com/grafana/grafana-foundation-sdk/go/timeseries"
 )
 
-// TestGrafanaKnowsEveryField reads the dashboards with the types that Grafana's makers publish: Grafana itself
-// passes over a field that it does not know, and the panel looks otherwise than it should.
+// The test decodes the dashboards strictly with Grafana's published types. Grafana itself ignores unknown fields and
+// silently renders the panel differently.
 func TestGrafanaKnowsEveryField(t *testing.T) {
 	known := cog.NewRuntime()
 	known.RegisterPanelcfgVariant(heatmap.VariantConfig())
@@ -34,7 +34,7 @@ func TestGrafanaKnowsEveryField(t *testing.T) {
 		if err := new(dashboard.Dashboard).UnmarshalJSONStrict(text); err != nil && err.Error() != "" { // a list of problems, which may be empty
 			t.Errorf("%s:\n%v", file, err)
 		}
-		var d dashboard.Dashboard // the other leaves panels out
+		var d dashboard.Dashboard // strict decoding omits the panels
 		if err := json.Unmarshal(text, &d); err != nil {
 			t.Fatalf("%s: %v", file, err)
 		}
@@ -43,7 +43,7 @@ func TestGrafanaKnowsEveryField(t *testing.T) {
 		}
 		for _, p := range d.Panels {
 			if p.Panel == nil {
-				continue // a row
+				continue // a dashboard row, not a panel
 			}
 			if _, ok := known.ConfigForPanelcfgVariant(p.Panel.Type); !ok {
 				t.Errorf("%s: this test reads no options of a %s", file, p.Panel.Type)

@@ -19,10 +19,10 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// prometheus is a real one, asked over its API.
+// prometheus is an API client for a real Prometheus server.
 type prometheus struct{ address string }
 
-// queuesAsWell has Prometheus ask for single queues, too, as RabbitMQ's cluster operator does.
+// queuesAsWell adds a scrape job for per-queue metrics, as RabbitMQ's cluster operator does.
 const queuesAsWell = `
   - job_name: queues
     metrics_path: /metrics/detailed
@@ -31,8 +31,8 @@ const queuesAsWell = `
       - targets: [node1:15692, node2:15692, node3:15692]
 `
 
-// watch starts Debian's Prometheus with the settings that the compose file's profile gives it, but for
-// addresses and a shorter interval, and returns when it has heard all nodes twice and tried all rules.
+// watch starts Debian's Prometheus with the Compose profile's configuration, except for the addresses and a shorter
+// interval. It returns once every node has been scraped twice and every rule evaluated.
 func watch(t *testing.T, ctx context.Context, w *cluster.Warren) prometheus {
 	t.Helper()
 	settings, err := os.ReadFile("../../deploy/compose/prometheus.yml")
@@ -64,7 +64,7 @@ func watch(t *testing.T, ctx context.Context, w *cluster.Warren) prometheus {
 		t.Fatal("`make deps` has not been run: ", err)
 	}
 	t.Cleanup(func() {
-		_ = cmd.Process.Kill() // it may have ended by itself
+		_ = cmd.Process.Kill() // it may have exited already
 		_ = cmd.Wait()
 		if t.Failed() {
 			t.Log(said.String())
@@ -77,7 +77,7 @@ func watch(t *testing.T, ctx context.Context, w *cluster.Warren) prometheus {
 	return p
 }
 
-// lacks says what it does not watch yet.
+// lacks describes the scrapes or rule evaluations that are still pending.
 func (p prometheus) lacks(ctx context.Context, nodes int) string {
 	var targets struct {
 		Active []struct{ Health, LastError string } `json:"activeTargets"`
@@ -85,7 +85,7 @@ func (p prometheus) lacks(ctx context.Context, nodes int) string {
 	if err := p.get(ctx, "targets", nil, &targets); err != nil {
 		return err.Error()
 	}
-	if len(targets.Active) != 2*nodes { // each for all, and for single queues
+	if len(targets.Active) != 2*nodes { // two targets per node: aggregated and per-queue
 		return fmt.Sprintf("%d targets", len(targets.Active))
 	}
 	for _, t := range targets.Active {
@@ -117,7 +117,7 @@ func (p prometheus) lacks(ctx context.Context, nodes int) string {
 	return ""
 }
 
-// count is how many series a query finds.
+// count returns the number of series in a query's result.
 func (p prometheus) count(ctx context.Context, query string) (int, error) {
 	var found struct{ Result []json.RawMessage }
 	err := p.get(ctx, "query", url.Values{"query": {variables.Replace(query)}}, &found)

@@ -11,10 +11,10 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Query is an expression and where it stands.
+// Query is a PromQL expression and its location.
 type Query struct{ Where, Expr string }
 
-// Listed reads one expression a line.
+// Listed reads a file with one expression per line.
 func Listed(file string) (list []Query, err error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -51,7 +51,7 @@ func Dashboard(file string) (list []Query, err error) {
 	return list, nil
 }
 
-// Alert is a rule of Prometheus.
+// Alert is a Prometheus alerting rule.
 type Alert struct {
 	Name        string `yaml:"alert"`
 	Expr        string
@@ -85,10 +85,10 @@ func Rules(file string) (list []Query, err error) {
 	return list, err
 }
 
-// variables are Grafana's, each with something that it may stand for.
+// variables replaces Grafana variables with sample values.
 var variables = strings.NewReplacer("$__rate_interval", "1m", "$__range", "1h", "$instance", ".*")
 
-// Selectors are what a query selects series with.
+// Selectors returns the vector selectors in the query.
 func (q Query) Selectors() (list []*parser.VectorSelector, err error) {
 	expr, err := parser.NewParser(parser.Options{}).ParseExpr(variables.Replace(q.Expr))
 	if err != nil {
@@ -103,7 +103,7 @@ func (q Query) Selectors() (list []*parser.VectorSelector, err error) {
 	return list, nil
 }
 
-// Matches tells whether a selector takes a series.
+// Matches reports whether a selector matches a series.
 func Matches(s *parser.VectorSelector, series labels.Labels) bool {
 	for _, m := range s.LabelMatchers {
 		if !m.Matches(series.Get(m.Name)) {

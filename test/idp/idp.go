@@ -1,4 +1,4 @@
-// Package idp is an identity provider for tests: everybody who logs in there is anna.
+// Package idp is an OAuth 2.0 identity provider for tests. Every login succeeds as the user anna.
 package idp
 
 import (
@@ -19,19 +19,19 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 )
 
-// Audience is what the broker is called in tokens, unless a provider says otherwise.
+// Audience is the default audience claim in tokens.
 const Audience = "warren"
 
-// Provider signs with one key at a time.
+// Provider is an identity provider with one signing key at a time.
 type Provider struct {
 	*httptest.Server
-	Audience string // of its tokens; nobody has asked for one yet when it changes
+	Audience string // audience claim; set it before the first token is issued
 	t        testing.TB
 
 	mu    sync.Mutex
 	id    string
 	key   *ecdsa.PrivateKey
-	codes map[string]url.Values // what they were asked for with
+	codes map[string]url.Values // authorization request parameters, by code
 }
 
 // New runs a provider until the test ends, over HTTPS if secure.
@@ -48,7 +48,7 @@ func New(t testing.TB, secure bool) *Provider {
 	return p
 }
 
-// Rotate takes a new key, with an id.
+// Rotate switches to a new signing key with the given ID.
 func (p *Provider) Rotate(id string) {
 	p.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -92,7 +92,7 @@ func (p *Provider) keys() any {
 	}}
 }
 
-// authorize sends a browser back with a code at once.
+// authorize immediately redirects the browser back with an authorization code.
 func (p *Provider) authorize(w http.ResponseWriter, r *http.Request) {
 	asked, code := r.URL.Query(), rand.Text()
 	p.mu.Lock()
@@ -101,7 +101,7 @@ func (p *Provider) authorize(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, asked.Get("redirect_uri")+"?"+url.Values{"code": {code}, "state": {asked.Get("state")}}.Encode(), http.StatusFound)
 }
 
-// trade gives a token for a code, once, to who asked for it.
+// trade exchanges an authorization code for a token. A code works once, and only for the client that requested it.
 func (p *Provider) trade(r *http.Request) any {
 	p.mu.Lock()
 	asked := p.codes[r.PostFormValue("code")]
@@ -119,7 +119,7 @@ func (p *Provider) trade(r *http.Request) any {
 	return map[string]any{"access_token": p.Token(time.Hour), "token_type": "Bearer", "expires_in": 3600}
 }
 
-// Token is one of anna's, signed with today's key.
+// Token returns a token for anna, signed with the current key.
 func (p *Provider) Token(lasts time.Duration) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()

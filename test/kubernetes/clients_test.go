@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// host is where the chart's cluster is, for clients.
+	// host is the DNS name of the chart's client Service.
 	host = "warren.default.svc.cluster.local"
 	// more is how many messages must be confirmed after each step.
 	more = 200
@@ -25,7 +25,7 @@ func work(ctx context.Context, t *testing.T) clients {
 	return c
 }
 
-// goOn waits until clients are served after a step, and says for how long at most they were not.
+// goOn waits until clients make progress after a step, and logs the longest interruption.
 func (c clients) goOn(ctx context.Context, t *testing.T, step string) {
 	t.Helper()
 	if err := c.MoreConfirmed(ctx, more); err != nil {
@@ -35,7 +35,7 @@ func (c clients) goOn(ctx context.Context, t *testing.T, step string) {
 	c.Watch()
 }
 
-// end stops the clients, once all that was confirmed has been delivered.
+// end stops the clients once every confirmed message has been delivered.
 func (c clients) end(ctx context.Context, t *testing.T) {
 	t.Helper()
 	if err := c.Drain(ctx); err != nil {

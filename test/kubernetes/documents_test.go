@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	limit = 12 * time.Minute // three, where nothing else runs
+	limit = 12 * time.Minute // takes three minutes on an idle machine
 	root  = "../.."
 	queue = "orders"
 )
 
-// What the document says, in its order, with clients at work from the moment that there is a cluster.
+// The test runs the deployment guide's commands in order, with client traffic as soon as the cluster exists.
 func TestCommandsOfTheDocument(t *testing.T) {
 	cluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
@@ -51,7 +51,7 @@ func TestCommandsOfTheDocument(t *testing.T) {
 	clients.goOn(ctx, t, "five nodes")
 	run(ctx, t, root, fewer)
 	clients.goOn(ctx, t, "four nodes")
-	// A node that was forgotten comes again under its name, with a new volume, and goes again.
+	// A forgotten node rejoins under the same name with a new volume, and is removed again.
 	run(ctx, t, root, `
 		kubectl delete pvc data-warren-4
 		helm upgrade warren deploy/helm/warren --reset-then-reuse-values --set replicas=5
@@ -69,7 +69,7 @@ func TestCommandsOfTheDocument(t *testing.T) {
 		kubectl get pods --selector app.kubernetes.io/name=warren --output jsonpath='{.items[*].spec.containers[0].image}' | grep -o v0.2.0 | wc -l | grep 3`)
 	clients.goOn(ctx, t, "a newer version")
 	certificate := certified(ctx, t, secret)
-	// All nodes restart, one after another. What they ask for is what three machines of two processors have.
+	// Rolling restart, with resource requests that fit three 2-core machines.
 	run(ctx, t, root, `
 		helm upgrade warren deploy/helm/warren --reset-then-reuse-values --values deploy/helm/warren/values-production.yaml --set tls.existingSecret=warren-tls \
 			--set resources.requests.cpu=500m --set persistence.size=10Gi \
@@ -91,7 +91,7 @@ func TestCommandsOfTheDocument(t *testing.T) {
 	t.Run("network policies", func(t *testing.T) { policies(ctx, t) })
 }
 
-// shown are a document's blocks that are for this package.
+// shown returns the document's code blocks that are marked as tested by this package.
 func shown(t *testing.T, document string) []string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(root, "docs", document))
@@ -107,7 +107,7 @@ func shown(t *testing.T, document string) []string {
 	return texts
 }
 
-// run gives commands to one shell that ends with the first that fails.
+// run runs commands in one shell and stops at the first failure.
 func run(ctx context.Context, t *testing.T, folder, commands string, env ...string) {
 	t.Helper()
 	begin := time.Now()
@@ -120,8 +120,8 @@ func run(ctx context.Context, t *testing.T, folder, commands string, env ...stri
 	}
 }
 
-// withoutHelm makes a cluster of the plain manifests, in a namespace of its own, and has one of its pods evicted, as
-// `kubectl drain` does for each pod of a machine. A second one is refused until the first is back.
+// withoutHelm deploys the plain manifests in a separate namespace and evicts one pod, as `kubectl drain` would. A
+// second eviction must be refused until the first pod is back.
 func withoutHelm(ctx context.Context, t *testing.T, kustomization, commands string) {
 	t.Helper()
 	folder := t.TempDir()
@@ -160,8 +160,8 @@ func withoutHelm(ctx context.Context, t *testing.T, kustomization, commands stri
 		kubectl wait --for=delete pod/warren-0 --timeout 2m`, "KUBECONFIG="+own)
 }
 
-// withOptions installs the chart with what is decided at an installation, or only seldom: a volume for the log, another
-// user, and a Service for each node. It is removed, and goes on with its volumes and Secrets.
+// withOptions installs the chart with rarely changed options: a log volume, a different user and a Service per node. It
+// then uninstalls and reinstalls the chart, keeping the volumes and Secrets.
 func withOptions(ctx context.Context, t *testing.T, install string) {
 	t.Helper()
 	install, _, _ = strings.Cut(install, "\n")
@@ -185,7 +185,7 @@ func withOptions(ctx context.Context, t *testing.T, install string) {
 		helm uninstall warren --namespace other`)
 }
 
-// certified makes a certificate that the document's commands give to the cluster, and returns its file.
+// certified creates a certificate, installs it with the document's commands, and returns its path.
 func certified(ctx context.Context, t *testing.T, commands string) string {
 	t.Helper()
 	folder := t.TempDir()
@@ -195,8 +195,7 @@ func certified(ctx context.Context, t *testing.T, commands string) string {
 	return filepath.Join(folder, "tls.crt")
 }
 
-// handedOver makes sure that the nodes which went or restarted did first what the chart tells them to: where that
-// fails, there is an event.
+// handedOver checks that the preStop hook succeeded on every stopped node. Kubernetes records an event if it fails.
 func handedOver(ctx context.Context, t *testing.T) {
 	t.Helper()
 	run(ctx, t, root, `
@@ -206,7 +205,7 @@ func handedOver(ctx context.Context, t *testing.T) {
 		test -z "$(kubectl get events --field-selector reason=FailedPreStopHook --output name)"`)
 }
 
-// explain says what a failure cannot: where pods are, what happened to them, and what the nodes wrote last.
+// explain logs diagnostics after a failure: pod placement, events and recent node logs.
 func explain(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

@@ -1,6 +1,6 @@
-// Package kubernetes runs what docs/operate/deploying.md tells users of Kubernetes to do, on a real one.
+// Package kubernetes runs the Kubernetes instructions in docs/operate/deploying.md on a real cluster.
 //
-// The script cluster starts it, three machines and all, in namespaces of its own, and the tests in them.
+// The script named "cluster" starts three Kubernetes nodes in Linux namespaces and runs the tests there.
 package kubernetes
 
 import (
@@ -15,12 +15,12 @@ import (
 	"testing"
 )
 
-// programs is where `make kubernetes` puts those of Kubernetes.
+// programs is where `make kubernetes` installs the Kubernetes binaries.
 const programs = "../../bin/kubernetes/bin"
 
 var required = flag.Bool("cluster", false, "fail where no Kubernetes can run, instead of leaving the tests out")
 
-// impossible says why there is no cluster.
+// impossible is the reason why no Kubernetes cluster can be started.
 var impossible error
 
 func TestMain(m *testing.M) {
@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// possible tries what the machine must allow.
+// possible checks that this machine can run the cluster.
 func possible() error {
 	for _, program := range []string{programs + "/kubelet", "containerd", "dockerd", "docker-registry"} {
 		if _, err := exec.LookPath(program); err != nil {
@@ -47,9 +47,9 @@ func possible() error {
 	return nil
 }
 
-// beside runs this program once more, beside a cluster, and returns how it ended.
+// beside re-executes the test binary alongside a new cluster and returns its exit code.
 func beside() int {
-	runtime.LockOSThread() // with it ends who is told to end with its parent
+	runtime.LockOSThread() // Pdeathsig fires when the parent thread exits
 	cmd := exec.Command("./cluster", os.Args...)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
@@ -64,7 +64,7 @@ func beside() int {
 	return 0
 }
 
-// cluster leaves the test out where there is none.
+// cluster skips the test if no cluster is available.
 func cluster(t *testing.T) {
 	t.Helper()
 	switch {

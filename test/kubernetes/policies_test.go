@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// policies names the pods that are clients, and tries what they, others and `helm test` reach. Right after a change
-// the old policy may still count, or none.
+// policies restricts access to labeled client pods, and checks which ports those pods, other pods and `helm test` can
+// reach. Right after a change, the old policy or no policy may be in effect.
 func policies(ctx context.Context, t *testing.T) {
 	run(ctx, t, root, `
 		flock "$CLUSTER/building" true
@@ -34,7 +34,7 @@ func policies(ctx context.Context, t *testing.T) {
 	run(ctx, t, root, "helm test warren")
 }
 
-// reached is what a pod with a label says of the nodes' ports.
+// reached reports which node ports a pod with the given label can reach.
 func reached(ctx context.Context, t *testing.T, uses string) string {
 	t.Helper()
 	const commands = `

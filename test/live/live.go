@@ -1,4 +1,4 @@
-// Package live runs whole nodes in a test's process, with disks and sockets of their own.
+// Package live runs complete nodes inside the test process, with real files and sockets.
 package live
 
 import (
@@ -20,12 +20,12 @@ const stopTimeout = 3 * time.Minute
 // Node is a node that runs until its test ends.
 type Node struct {
 	Name string
-	Dir  string // its data folder, short enough for a socket's path
+	Dir  string // data directory, short enough for a socket path
 	AMQP string // where clients connect
 	HTTP string // where the management API is
 }
 
-// Start runs a cluster of nodes with the settings of cfg, and returns when all serve.
+// Start starts a cluster with the settings in cfg and returns when all nodes are ready.
 func Start(t testing.TB, cfg node.Config, names ...string) []Node {
 	t.Helper()
 	cfg.StopTimeout = cmp.Or(cfg.StopTimeout, stopTimeout)
@@ -44,7 +44,7 @@ func Start(t testing.TB, cfg node.Config, names ...string) []Node {
 				t.Error(err)
 			}
 		}
-		for _, n := range nodes { // not before they have ended
+		for _, n := range nodes { // only after the nodes have stopped
 			os.RemoveAll(n.Dir)
 		}
 	})
@@ -68,7 +68,7 @@ func Start(t testing.TB, cfg node.Config, names ...string) []Node {
 				cfg.Logger = log.Logger()
 			}
 		}
-		first := sync.OnceFunc(func() { ready <- struct{}{} }) // a node that is reset is ready again
+		first := sync.OnceFunc(func() { ready <- struct{}{} }) // a node reports ready again after a reset
 		cfg.World.Ready = func(*node.Node) { first() }
 		nodes = append(nodes, n)
 		go func() { ended <- node.Run(ctx, cfg) }()

@@ -1,4 +1,4 @@
-// Package page drives the management page in a real browser, against a cluster of three nodes.
+// Package page tests the management UI in a real browser against a three-node cluster.
 package page
 
 import (
@@ -17,8 +17,8 @@ import (
 
 const (
 	limit  = 8 * time.Minute
-	posing = 4 * time.Minute // for pictures, more
-	shown  = 3 * time.Second // after which a node that was killed shows as down
+	posing = 4 * time.Minute // extra time for screenshots
+	shown  = 3 * time.Second // a killed node must show as down within this time
 )
 
 var pictures = flag.String("pictures", "", "a folder for pictures of each page, with some traffic to be seen; an absolute path")
@@ -29,7 +29,7 @@ func TestPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	binary, err := cluster.Binary()
-	if err != nil { // its build does not count against the time
+	if err != nil { // build before the timeout starts
 		t.Fatal(err)
 	}
 	within := limit
@@ -44,7 +44,7 @@ func TestPage(t *testing.T) {
 		"--auth-backends", "internal,oauth2", "--oauth2-issuer", p.URL, "--oauth2-resource-server-id", idp.Audience,
 		"--management-oauth", "true", "--management-oauth-client-id", "page", "--management-oauth-only", "false",
 	}})
-	commands := t.TempDir() // that the page shows
+	commands := t.TempDir() // for the commands that the UI displays
 	if err := os.Symlink(binary, filepath.Join(commands, "warrenctl")); err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +62,7 @@ func TestPage(t *testing.T) {
 	}
 	at := func(mark string, do func() error) {
 		if err := person.Await(ctx, mark); err != nil {
-			t.Error(err) // Wait tells why
+			t.Error(err) // Wait reports the cause
 		} else if err := do(); err != nil {
 			t.Error(err)
 		}
@@ -86,7 +86,7 @@ func TestPage(t *testing.T) {
 	script.Report(t, cases, err)
 }
 
-// limitDisks sets how much of their disks all nodes want free.
+// limitDisks returns a function that sets the free disk space limit on all nodes.
 func limitDisks(ctx context.Context, w *cluster.Warren, free string) func() error {
 	return func() error {
 		for _, n := range w.Nodes {

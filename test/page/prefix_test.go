@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/test/script"
 )
 
-// All that the page loads and asks for is below the path, too: elsewhere there is nothing.
+// Every asset and API request of the UI must use the path prefix, because nothing is served outside it.
 func TestThePageIsWholeBelowAPath(t *testing.T) {
 	root, err := cluster.Root()
 	if err != nil {

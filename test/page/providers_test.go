@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/test/script"
 )
 
-// The token that lets people in is the second provider's, whose key and audience are others than the first's.
+// The login uses a token from the second provider, which has its own key and audience.
 func TestPeopleChooseAmongIdentityProviders(t *testing.T) {
 	root, err := cluster.Root()
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package ports finds addresses that tests can have nodes listen on, on every system.
+// Package ports finds free listen addresses for tests, on any operating system.
 package ports
 
 import (
@@ -11,15 +11,14 @@ import (
 	"sync/atomic"
 )
 
-// Ports lie below the range from which the kernel takes the ports of outgoing
-// connections: else one of those could sit on a killed node's port.
+// The ports are below the kernel's ephemeral range. Otherwise an outgoing connection could take a killed node's port.
 const (
 	firstPort = 20000
 	lastPort  = 31999
 )
 
-// This process takes one port after the other, from a place of its own: an address that nobody listens on yet
-// must not be given to two nodes.
+// Each process allocates ports sequentially from its own starting point, so that a port that is not bound yet is never
+// given to two nodes.
 var (
 	begin     = rand.Uint32N(lastPort - firstPort)
 	handedOut atomic.Uint32
@@ -41,9 +40,9 @@ func Address() (string, error) {
 	return "", errors.New("no free port on 127.0.0.1")
 }
 
-// Offset finds what can be added to all these ports so that they are free.
+// Offset finds an offset at which all the given ports are free.
 func Offset(ports ...int) (int, error) {
-	room := firstPort - slices.Max(ports) // the others are for Address
+	room := firstPort - slices.Max(ports) // higher ports are reserved for Address
 	for range 200 {
 		offset := rand.IntN(room)
 		if !slices.ContainsFunc(ports, func(p int) bool { return !free(net.JoinHostPort("127.0.0.1", strconv.Itoa(p+offset))) }) {
@@ -53,7 +52,7 @@ func Offset(ports ...int) (int, error) {
 	return 0, errors.New("no offset at which all ports are free on 127.0.0.1")
 }
 
-// Addresses finds n of them.
+// Addresses returns n free addresses.
 func Addresses(n int) ([]string, error) {
 	found := make([]string, n)
 	for i := range found {

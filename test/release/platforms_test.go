@@ -20,11 +20,11 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// emulators are Debian's, by the processor that they pretend to be.
+// emulators maps each architecture to Debian's emulator for it.
 var emulators = map[string]string{"amd64": "qemu-x86_64", "arm64": "qemu-aarch64"}
 
 func TestOtherPlatforms(t *testing.T) {
-	// Of what is made for Macs one will do: it takes a minute to compile.
+	// Test only one macOS target, because each takes a minute to compile.
 	others := slices.DeleteFunc([]string{"linux/amd64", "linux/arm64", "darwin/arm64", "windows/amd64"}, func(p string) bool { return p == "linux/"+runtime.GOARCH })
 	root, folder := sources(t), t.TempDir()
 	release(t, root, folder, nil, others...)
@@ -40,7 +40,7 @@ func TestOtherPlatforms(t *testing.T) {
 				return
 			}
 			program := filepath.Join(unpacked(t, made, platform), "warren")
-			// The tests of the packages, which are in no release, are compiled for it, too.
+			// Also check that the package tests compile for this platform.
 			command(t, root, "env", "CGO_ENABLED=0", "GOOS="+system, "GOARCH="+processor, "go", "vet", "-trimpath", "./cmd/...")
 			if system == "darwin" {
 				forMac(t, program)
@@ -68,7 +68,7 @@ func forLinux(t *testing.T, program, processor string) {
 	}
 }
 
-// forMac looks at what no machine here can run.
+// forMac inspects a macOS binary, which cannot run on Linux.
 func forMac(t *testing.T, program string) {
 	t.Helper()
 	f, err := macho.Open(program)
@@ -79,7 +79,7 @@ func forMac(t *testing.T, program string) {
 	if f.Type != macho.TypeExec || f.Cpu != macho.CpuArm64 {
 		t.Errorf("it is a %v for %v", f.Type, f.Cpu)
 	}
-	const codeSignature = 0x1d // LC_CODE_SIGNATURE: macOS kills a program for arm64 that has none
+	const codeSignature = 0x1d // LC_CODE_SIGNATURE: macOS kills unsigned arm64 binaries
 	if !slices.ContainsFunc(f.Loads, func(l macho.Load) bool { return f.ByteOrder.Uint32(l.Raw()) == codeSignature }) {
 		t.Error("it is not signed")
 	}
@@ -97,7 +97,7 @@ func forWindows(t *testing.T, program string) {
 	}
 }
 
-// runnable is a program that this machine can run: itself, or with an emulator.
+// runnable returns an executable that runs program, through an emulator if needed.
 func runnable(t *testing.T, program, processor string) string {
 	t.Helper()
 	if processor == runtime.GOARCH {
@@ -114,12 +114,12 @@ func runnable(t *testing.T, program, processor string) string {
 	return script
 }
 
-// joins has the program be one of three nodes, lead a queue, and come to the same state as the others.
+// joins runs program as one of three nodes. It must lead a queue and reach the same state as the others.
 func joins(t *testing.T, program string) {
-	if _, err := cluster.Binary(); err != nil { // its build does not count against the time
+	if _, err := cluster.Binary(); err != nil { // build before the timeout starts
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // seconds, where nothing else runs
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // takes seconds on an idle machine
 	defer cancel()
 	w := cluster.NewForTest(t, cluster.Options{})
 	other := w.Nodes[2]
@@ -176,7 +176,7 @@ func channel(t *testing.T, n *cluster.Node) *amqp.Channel {
 	return ch
 }
 
-// differ says which replicas are not in the state of the first node's.
+// differ describes the replicas whose state differs from the first node's.
 func differ(ctx context.Context, w *cluster.Warren) string {
 	var first []cluster.Digest
 	for i, n := range w.Nodes {

@@ -1,6 +1,6 @@
-// Package release makes a release twice, in two folders and two surroundings, and compares
-// every byte; looks at what is in the Debian package; and does the same for the other platforms,
-// of which Linux on the other processor runs, too, as a node among this machine's.
+// Package release builds a release twice, in different directories and environments, and compares the results byte for
+// byte. It also inspects the Debian package and the builds for other platforms, and runs the other Linux architecture's
+// binary in a cluster with native nodes.
 package release
 
 import (
@@ -56,7 +56,7 @@ func TestRelease(t *testing.T) {
 	t.Run("its service", func(t *testing.T) { onACopy(t, "service.sh", pkg) })
 }
 
-// onACopy gives a package to a script that works on a copy of this machine.
+// onACopy runs a script that tests pkg on a copy of this machine's file system.
 func onACopy(t *testing.T, script, pkg string) {
 	if out, err := exec.Command("unshare", "--mount", "true").CombinedOutput(); err != nil {
 		t.Skipf("nobody may mount anything here: %v %s", err, out)
@@ -64,7 +64,7 @@ func onACopy(t *testing.T, script, pkg string) {
 	command(t, ".", "unshare", "--mount", "sh", script, pkg, t.TempDir())
 }
 
-// sources is the folder of the product, where `make release-tools` has been run.
+// sources returns the repository root, where `make release-tools` must have been run.
 func sources(t *testing.T) string {
 	t.Helper()
 	root, err := cluster.Root()
@@ -77,7 +77,7 @@ func sources(t *testing.T) string {
 	return root
 }
 
-// release makes one of a copy of the sources, for all platforms if none is given.
+// release builds a release from a copy of the sources, for all platforms if none is given.
 func release(t *testing.T, root, folder string, surroundings []string, platforms ...string) {
 	if err := os.MkdirAll(folder, 0o755); err != nil {
 		t.Error(err)
@@ -99,7 +99,7 @@ func equal(t *testing.T, one, other string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(files) != 4 { // archive, package, materials, checksums
+	if len(files) != 4 { // archive, package, SBOM, checksums
 		t.Errorf("%d files were made: %v", len(files), files)
 	}
 	for _, f := range files {
@@ -117,7 +117,7 @@ func equal(t *testing.T, one, other string) {
 	}
 }
 
-// unpacked is the folder in a platform's archive.
+// unpacked extracts a platform's archive and returns its directory.
 func unpacked(t *testing.T, made, platform string) string {
 	t.Helper()
 	dir, name := t.TempDir(), "warren-"+version+"-"+strings.ReplaceAll(platform, "/", "-")
@@ -128,7 +128,7 @@ func unpacked(t *testing.T, made, platform string) string {
 	return filepath.Join(dir, name)
 }
 
-// materials compares a bill with the program itself, and with what its page is made of.
+// materials compares the SBOM with the binary's modules and the UI's libraries.
 func materials(t *testing.T, made, platform string) {
 	program, err := buildinfo.ReadFile(filepath.Join(unpacked(t, made, platform), "warren"))
 	if err != nil {
@@ -174,7 +174,7 @@ func debianPackage(made, processor string) string {
 	return filepath.Join(made, "warren_0.0.0-test_"+processor+".deb")
 }
 
-// debian unpacks a package for a processor, and has systemd read its unit.
+// debian unpacks the Debian package for an architecture and verifies its systemd unit.
 func debian(t *testing.T, file, processor string) {
 	root := t.TempDir()
 	if is := command(t, root, "dpkg-deb", "-f", file, "Architecture"); strings.TrimSpace(is) != processor {
@@ -209,12 +209,12 @@ func debian(t *testing.T, file, processor string) {
 	}
 }
 
-// systemd gives points for all that a service may do that it need not: 100 for one that is not kept from anything.
+// systemd scores a unit's exposure. A service without any sandboxing scores 100.
 func TestTheServiceMayDoLittle(t *testing.T) {
 	command(t, "../../deploy/systemd", "systemd-analyze", "security", "--offline=true", "--threshold=14", "warren.service")
 }
 
-// command runs one that must succeed, and returns all that it wrote.
+// command runs a command that must succeed and returns its combined output.
 func command(t *testing.T, dir, name string, args ...string) string {
 	t.Helper()
 	c := exec.Command(name, args...)

@@ -1,12 +1,12 @@
-// Package script runs test programs in other languages. A program names its
-// cases on standard output, a line each:
+// Package script runs test programs in other languages. A program reports its
+// cases on standard output, one per line:
 //
 //	ok <name>
 //	FAIL <name>: <why>
 //	at <mark>
 //
-// and ends with 0 when nothing failed. A mark says how far it is: whoever runs
-// several programs waits for the marks before doing something to all of them.
+// It exits with 0 if no case failed. A mark reports progress, so that a test can wait for
+// several programs to reach the same point before it injects a fault.
 package script
 
 import (
@@ -23,10 +23,10 @@ import (
 	"testing"
 )
 
-// maxLine bounds a line of a program, whose why may quote much of what it got.
+// maxLine limits the length of an output line. A failure message may quote a lot of data.
 const maxLine = 1 << 20
 
-// Case is what a program says about one of its cases.
+// Case is the result of one test case in a program.
 type Case struct {
 	Name string
 	Err  error
@@ -35,15 +35,15 @@ type Case struct {
 // Command is a program to run.
 type Command struct {
 	Argv []string
-	Env  []string // beside this process's
+	Env  []string // added to this process's environment
 	Dir  string
 }
 
-// Program is a running one.
+// Program is a running Command.
 type Program struct {
 	name string
-	done chan struct{} // closed when it has ended and its output is read
-	err  error         // how it ended; valid after done
+	done chan struct{} // closed once the process has exited and its output is read
+	err  error         // exit error; valid after done
 
 	mu     sync.Mutex
 	cases  []Case
@@ -52,8 +52,8 @@ type Program struct {
 	stderr bytes.Buffer  // valid after done
 }
 
-// Run runs a program to its end. The error is about the program as a whole;
-// what failed in it is told case by case.
+// Run runs a program to completion. Failed cases are reported in the results. An error means that the program itself
+// failed.
 func Run(ctx context.Context, c Command) ([]Case, error) {
 	p, err := Start(ctx, c)
 	if err != nil {
@@ -62,7 +62,7 @@ func Run(ctx context.Context, c Command) ([]Case, error) {
 	return p.Wait()
 }
 
-// Start starts a program, which is killed with all it has started when ctx ends.
+// Start starts a program. Canceling ctx kills it and its children.
 func Start(ctx context.Context, c Command) (*Program, error) {
 	p := &Program{
 		name: strings.Join(c.Argv, " "), done: make(chan struct{}),
@@ -91,7 +91,7 @@ func Start(ctx context.Context, c Command) (*Program, error) {
 	return p, nil
 }
 
-// heard takes one line.
+// heard processes one line of output.
 func (p *Program) heard(line string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -109,7 +109,7 @@ func (p *Program) heard(line string) {
 	}
 }
 
-// Await waits until the program has said "at <mark>".
+// Await waits until the program prints "at <mark>".
 func (p *Program) Await(ctx context.Context, mark string) error {
 	for {
 		p.mu.Lock()
@@ -134,7 +134,7 @@ func (p *Program) Await(ctx context.Context, mark string) error {
 	}
 }
 
-// Wait waits for the program's end and returns its cases.
+// Wait waits for the program to exit and returns its cases.
 func (p *Program) Wait() ([]Case, error) {
 	<-p.done
 	failed := false
@@ -145,7 +145,7 @@ func (p *Program) Wait() ([]Case, error) {
 	switch {
 	case p.err == nil && len(p.cases) > 0:
 		return p.cases, nil
-	case failed && errors.As(p.err, &exit) && exit.ExitCode() == 1: // the cases explain it
+	case failed && errors.As(p.err, &exit) && exit.ExitCode() == 1: // the failed cases explain the exit code
 		return p.cases, nil
 	case p.err == nil:
 		return nil, fmt.Errorf("%s told no case\n%s", p.name, p.stderr.Bytes())

@@ -58,7 +58,7 @@ func TestTheEndOfTheContextEndsTheProgramAndItsChildren(t *testing.T) {
 		t.Fatal(err)
 	}
 	cancel()
-	if _, err := p.Wait(); err == nil { // it waits for the child's end of the pipe, too
+	if _, err := p.Wait(); err == nil { // Wait also waits for the child to close the pipe
 		t.Error("a killed program is no error")
 	}
 }

@@ -25,12 +25,12 @@ const (
 	AllQueues   Kind = "all queues" // statistics of all queues that were ever used
 	column      Kind = "column"     // the statistic Name of all queues; see Client.Column
 	Totals      Kind = "totals"
-	Exchanges   Kind = "exchanges"   // of the vhost Name, or all
+	Exchanges   Kind = "exchanges"   // in the vhost Name, or in all vhosts
 	Connections Kind = "connections" // the connection Name, or all
 	Owners      Kind = "owners"      // the connections Request.Owners
-	Channels    Kind = "channels"    // of the connection Name, or all
+	Channels    Kind = "channels"    // on the connection Name, or on all connections
 	Sessions    Kind = "sessions"    // of the AMQP 1.0 connection Name
-	Consumers   Kind = "consumers"   // of the vhost Name, or all
+	Consumers   Kind = "consumers"   // in the vhost Name, or in all vhosts
 	Memory      Kind = "memory"
 	Node        Kind = "node"
 	ClusterView Kind = "sight"

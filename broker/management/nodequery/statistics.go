@@ -87,7 +87,7 @@ func where(inMemory bool, of statistic) statistic {
 
 // since maps a time to a negative number, so that it sorts before the 0 of queues that have none.
 func since(at time.Time) float64 {
-	const end = 1 << 52 // ms; such numbers are exact
+	const end = 1 << 52 // milliseconds; exactly representable as a float64
 	if at.IsZero() {
 		return 0
 	}

@@ -25,14 +25,14 @@ import (
 //go:embed static
 var static embed.FS
 
-// file is a file of the page in both forms that it is sent in.
+// file is a UI asset in plain and compressed form.
 type file struct {
 	kind          string // media type
 	plain, packed []byte
 }
 
-// Handler serves the page at the root of what it is asked for. All files but the
-// page itself lie below a folder named for their contents, and may be kept for ever.
+// Handler serves the management UI at the root path. All assets except the HTML page are under a path prefix that
+// contains their content hash, so they can be cached forever.
 type Handler struct {
 	folder string // "files-<hash>/"
 	files  map[string]file
@@ -40,7 +40,7 @@ type Handler struct {
 	policy string // Content-Security-Policy
 }
 
-// importMap is the one script within the page: browsers take no import map from a file.
+// importMap matches the only inline script. Browsers cannot load an import map from a file.
 var importMap = regexp.MustCompile(`(?s)<script type="importmap">(.*?)</script>`)
 
 // New returns the Handler. It fails only if the embedded files are invalid.
@@ -115,7 +115,7 @@ func pack(name string, b []byte) (file, error) {
 	return f, nil
 }
 
-// mediaType does not ask the machine, whose tables differ, for what modules need.
+// mediaType hard-codes the types that JavaScript modules need, because system MIME tables vary.
 func mediaType(name string) string {
 	switch path.Ext(name) {
 	case ".js", ".mjs":
@@ -127,7 +127,7 @@ func mediaType(name string) string {
 	}
 }
 
-// ServeHTTP answers with a file of the page, or 404.
+// ServeHTTP serves a UI asset, or responds with 404.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		w.Header().Set("Allow", "GET, HEAD")
@@ -165,6 +165,6 @@ func send(w http.ResponseWriter, r *http.Request, f file) {
 	w.Header().Set("Content-Length", fmt.Sprint(len(body)))
 	w.WriteHeader(http.StatusOK)
 	if r.Method == http.MethodGet {
-		_, _ = w.Write(body) // if it fails, whoever asked is gone
+		_, _ = w.Write(body) // fails only if the client has disconnected
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"testing"
 )
 
-// mostPacked is how much a browser loads at most, packed.
+// mostPacked is the maximum compressed size of the UI.
 const mostPacked = 110_000
 
 func get(t *testing.T, h http.Handler, target string) *http.Response {
@@ -34,7 +34,7 @@ func newHandler(t *testing.T) *Handler {
 	return h
 }
 
-// links are what a page or a module names of other files.
+// links matches references to other files in HTML and JavaScript.
 var links = regexp.MustCompile(`(?:href|src)="([^"#{]+)"|(?:from|import\()\s*"(\.[^"]+)"|":"(\./[^"]+)"`)
 
 func TestEveryFileThatIsNamedIsThereAndEachIsNamed(t *testing.T) {
@@ -113,10 +113,10 @@ func TestFilesAreKeptAndThePageIsAskedFor(t *testing.T) {
 	}
 }
 
-// exported is the line that makes a module of uPlot's minified script: as its package has it, the module is twice as large.
+// exported is the line that turns uPlot's minified script into a module. The upstream module is twice as large.
 const exported = "export default uPlot;\n"
 
-// Libraries are committed as their packages have them; checksums.txt says which.
+// Vendored libraries must match the upstream files listed in checksums.txt.
 func TestLibrariesAreThoseOfTheList(t *testing.T) {
 	list, err := static.Open("static/vendor/checksums.txt")
 	if err != nil {

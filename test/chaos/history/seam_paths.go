@@ -21,7 +21,7 @@ type exit struct{ queue, reason string }
 // paths holds everything that the settings and the clients' requests allowed to happen to one message.
 type paths struct {
 	round       *round
-	events      []Event                  // of the message
+	events      []Event                  // the message's events
 	arrivals    map[string]time.Duration // the earliest time at which it can be in each queue
 	forwarded   map[string]bool          // the queues that it can reach from another queue
 	discards    map[exit]bool

@@ -10,7 +10,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// connectionBlocked publishes until it is told to stop, and on when it may again.
+// connectionBlocked publishes until the connection is blocked, and resumes when it is unblocked.
 func connectionBlocked(c *client) {
 	ch := c.on(0)
 	blocked := c.conns[0].NotifyBlocked(make(chan amqp.Blocking, 4))
@@ -43,14 +43,14 @@ func connectionBlocked(c *client) {
 	c.drop(ch, q)
 }
 
-// life is what the recipe for reconnecting keeps over its connections.
+// life is the client state that survives reconnections.
 type life struct {
 	queue          string
 	sent, lost     int
 	confirmed, got map[string]bool
 }
 
-// total is how many messages are to be confirmed at least.
+// total is the minimum number of messages that must be confirmed.
 const total = 300
 
 func (l *life) enough() bool { return l.lost > 0 && len(l.confirmed) >= total }
@@ -64,9 +64,9 @@ func (l *life) complete() bool {
 	return l.enough()
 }
 
-// recovers is the recipe of the library's documentation: it does not reconnect
-// by itself, so its users dial the next address when NotifyClose tells, declare
-// and consume again, and publish again what was not confirmed.
+// recovers follows the reconnection recipe in the library's documentation. The library does not reconnect, so on
+// NotifyClose the application dials the next address, declares and consumes again, and republishes unconfirmed
+// messages.
 func recovers(c *client) {
 	l := &life{queue: c.unique("recovery"), confirmed: make(map[string]bool), got: make(map[string]bool)}
 	end := time.Now().Add(time.Minute)
@@ -88,7 +88,7 @@ func recovers(c *client) {
 	c.drop(ch, l.queue)
 }
 
-// live publishes one after the other and consumes, until all is done or the connection is lost.
+// live publishes sequentially and consumes until it is done or the connection is lost.
 func (l *life) live(conn *amqp.Connection) error {
 	ch, err := conn.Channel()
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// features is what the library exposes, case by case.
+// features returns a test case for each feature of the library.
 func features() []kase {
 	return []kase{
 		{"channel_errors", channelErrors},
@@ -62,7 +62,7 @@ func connectionErrors(c *client) {
 	if _, err := amqp.Dial("amqp://guest:wrong@" + c.addrs[0] + "/"); err == nil {
 		c.fatalf("logged in with a wrong password")
 	} else {
-		c.refused(err, 403, "username or password not allowed") // the library's words for 403
+		c.refused(err, 403, "username or password not allowed") // the library's own text for 403
 	}
 	if _, err := amqp.Dial(c.url(0) + "nope"); err == nil {
 		c.fatalf("opened a virtual host that is not there")
@@ -112,7 +112,7 @@ func confirms(c *client) {
 	for _, m := range texts(make([]string, total)...) {
 		c.must(ch.Publish("", q, false, false, m))
 	}
-	for i := range total { // the library sorts them
+	for i := range total { // the library delivers confirms in order
 		a := take(c, "a confirm", answers)
 		if !a.Ack || a.DeliveryTag != uint64(i+3) {
 			c.fatalf("confirm %d: %+v", i+3, a)

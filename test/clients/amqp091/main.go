@@ -1,5 +1,5 @@
-// Command amqp091 is the script of amqp091-go: the line protocol of test/script,
-// like the clients in other languages.
+// Command amqp091 is the test script for amqp091-go. Like the scripts in other languages, it reports results in the
+// line protocol of test/script.
 //
 // usage: amqp091 PHASE ADDR...
 package main
@@ -14,7 +14,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// waitLimit bounds every wait of a case.
+// waitLimit is the timeout for each wait in a test case.
 const waitLimit = 10 * time.Second
 
 // kase is a named case.
@@ -51,7 +51,7 @@ func main() {
 	}
 }
 
-// failure is what a case panics with: its run returns nothing.
+// failure is the panic value that fails a test case.
 type failure struct{ error }
 
 func attempt(k kase, addrs []string) (err error) {
@@ -70,7 +70,7 @@ func attempt(k kase, addrs []string) (err error) {
 	return nil
 }
 
-// client is one case's connections.
+// client holds the connections of one test case.
 type client struct {
 	addrs []string
 	name  string
@@ -104,14 +104,14 @@ func (c *client) dial(i int, cfg amqp.Config) *amqp.Connection {
 	return conn
 }
 
-// on is a channel of a connection of its own through node i.
+// on opens a channel on a new connection to node i.
 func (c *client) on(i int) *amqp.Channel {
 	ch, err := c.dial(i, amqp.Config{}).Channel()
 	c.must(err)
 	return ch
 }
 
-// unique is a name that nobody else uses.
+// unique returns a name that no other test case uses.
 func (c *client) unique(what string) string {
 	c.named++
 	return fmt.Sprintf("%s-%d-%d-%d", what, os.Getpid(), time.Now().UnixNano(), c.named)
@@ -124,7 +124,7 @@ func (c *client) queue(ch *amqp.Channel, args amqp.Table) string {
 	return q.Name
 }
 
-// private declares an exclusive queue of the broker's naming.
+// private declares an exclusive, server-named queue.
 func (c *client) private(ch *amqp.Channel) string {
 	q, err := ch.QueueDeclare("", false, false, true, false, nil)
 	c.must(err)
@@ -158,7 +158,7 @@ func texts(bodies ...string) (messages []amqp.Publishing) {
 	return messages
 }
 
-// get is a message by basic.get, acknowledged.
+// get fetches and acknowledges a message with basic.get.
 func (c *client) get(ch *amqp.Channel, q string) amqp.Delivery {
 	d, ok, err := ch.Get(q, true)
 	c.must(err)
@@ -168,14 +168,14 @@ func (c *client) get(ch *amqp.Channel, q string) amqp.Delivery {
 	return d
 }
 
-// same compares.
+// same fails the test case unless got equals want.
 func same[T comparable](c *client, what string, got, want T) {
 	if got != want {
 		c.fatalf("%s: got %v, want %v", what, got, want)
 	}
 }
 
-// until asks again until it is so.
+// until polls until the condition holds.
 func (c *client) until(what string, limit time.Duration, so func() bool) {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
@@ -197,7 +197,7 @@ func (c *client) arrived(ch *amqp.Channel, q string, n int) {
 	})
 }
 
-// take is what comes next out of a channel of the library.
+// take receives the next value from one of the library's Go channels.
 func take[T any](c *client, what string, from <-chan T) T {
 	select {
 	case v, ok := <-from:
@@ -211,7 +211,7 @@ func take[T any](c *client, what string, from <-chan T) T {
 	panic("unreachable")
 }
 
-// refused wants an error of the broker.
+// refused checks that err is a broker error with the given code and text.
 func (c *client) refused(err error, code int, text string) {
 	e, ok := errors.AsType[*amqp.Error](err)
 	if !ok || e.Code != code || e.Reason != text {

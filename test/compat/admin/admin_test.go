@@ -1,5 +1,5 @@
-// Package admin repeats what rabbitmqadmin, the Python script of RabbitMQ 4.2.5, asked of a
-// node of its own in each of its ways, and compares the answers.
+// Package admin replays the requests that rabbitmqadmin (the Python script of RabbitMQ 4.2.5) sent to RabbitMQ for each
+// of its commands, and compares the responses.
 package admin
 
 import (
@@ -21,10 +21,10 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// own is what each node has its own of, wherever it stands in an answer.
+// own lists node-specific fields, whose values are ignored anywhere in a response.
 var own = []string{"password_hash", "mem_used", "rabbitmq_version", "cluster_name", "peer_port"}
 
-// differs are the commands whose answers are others, and why.
+// differs maps each command whose response differs from RabbitMQ's to the reason.
 var differs = map[string]string{
 	"-V / list bindings source destination routing_key properties_key": "the key of arguments is a hash, of which each has its own",
 	"list queues name arguments":                                       "RabbitMQ 4 adds a queue's type to its arguments",
@@ -34,8 +34,8 @@ var differs = map[string]string{
 	"-V v1 export defs-v1.json":                                        "broker/management compares such files",
 }
 
-// exchange is a request as rabbitmqadmin sent it, and what RabbitMQ said. The node is called
-// NODE in it, and the connection of a client that waits CLIENT.
+// exchange is a recorded rabbitmqadmin request and RabbitMQ's response. NODE stands for the node name, and CLIENT for
+// the connection name of an idle consumer.
 type exchange struct {
 	command                    string
 	code, method, target, body string
@@ -75,7 +75,7 @@ func TestRabbitmqadminIsAnsweredAsByRabbitMQ(t *testing.T) {
 	}
 }
 
-// wait has a client wait for messages, and gives the name of its connection.
+// wait starts an idle consumer and returns its connection name.
 func wait(t *testing.T, addr string) string {
 	t.Helper()
 	conn, err := amqp.Dial("amqp://guest:guest@" + addr)
@@ -146,7 +146,7 @@ func ask(t *testing.T, addr string, x *exchange, client string) (code, answer st
 	return fmt.Sprint(got.StatusCode), strings.ReplaceAll(string(b), client, "CLIENT")
 }
 
-// columns are those that a request wants to have; RabbitMQ adds some to a few lists.
+// columns returns the columns that a request selects. RabbitMQ returns extra ones in a few lists.
 func columns(t *testing.T, target string) []string {
 	t.Helper()
 	u, err := url.Parse(target)
@@ -159,7 +159,7 @@ func columns(t *testing.T, target string) []string {
 	return nil
 }
 
-// wanted tells whether columns have a member, and which of its own they have; nil: all.
+// wanted reports whether columns selects the field name, and returns its selected subfields (nil for all).
 func wanted(columns []string, name string) (inner []string, is bool) {
 	for _, c := range columns {
 		if c == name {
@@ -172,8 +172,8 @@ func wanted(columns []string, name string) (inner []string, is bool) {
 	return inner, columns == nil || inner != nil
 }
 
-// lacks says what of their answer is not in ours, "" if all is. Ours may say more, and lists
-// have their own order.
+// lacks describes the part of RabbitMQ's response that is missing from Warren's, or returns "". Extra fields and list
+// order are ignored.
 func lacks(ours, theirs any, columns []string) string {
 	switch theirs := theirs.(type) {
 	case map[string]any:

@@ -64,7 +64,7 @@ func read(t *testing.T, name string) []Step {
 	return steps
 }
 
-// run runs a step at the node of a data folder.
+// run runs a step against the node with data directory dir.
 func run(t *testing.T, dir, line string) Step {
 	t.Helper()
 	s := Step{Line: line}
@@ -78,7 +78,7 @@ func run(t *testing.T, dir, line string) Step {
 	return s
 }
 
-// same compares lines without their order, which is no more than chance in RabbitMQ's lists.
+// same compares two steps, ignoring line order, which is arbitrary in RabbitMQ's lists.
 func same(a, b *Step) bool {
 	return a.Code == b.Code && slices.Equal(sorted(a.Out), sorted(b.Out)) && slices.Equal(sorted(a.Err), sorted(b.Err))
 }

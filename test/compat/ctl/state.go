@@ -7,8 +7,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// Prepare makes what the commands list: queues, bindings, messages, a consumer and
-// its connection, which is there until it is closed.
+// Prepare creates objects for the commands to list: queues, bindings, messages and a consumer. The caller closes the
+// returned connection.
 func Prepare(ctx context.Context, address string) (*amqp.Connection, error) {
 	properties := amqp.NewConnectionProperties()
 	properties.SetClientConnectionName("recorded")

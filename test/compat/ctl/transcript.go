@@ -1,9 +1,8 @@
-// Package ctl compares the command line with RabbitMQ's, command by command.
+// Package ctl compares Warren's command-line tools with RabbitMQ's.
 //
-// The command record runs the steps of testdata/steps with Debian's rabbitmqctl and
-// its siblings and keeps what they said in testdata/rabbitmq-3.10; the test runs the
-// same steps on a Warren node. What differs on purpose is in testdata/differences, with
-// the reason before it.
+// The record command runs testdata/steps with Debian's rabbitmqctl and related tools, and saves the output in
+// testdata/rabbitmq-3.10. The test runs the same steps on a Warren node. testdata/differences lists the deliberate
+// differences, each preceded by its reason.
 package ctl
 
 import (
@@ -19,12 +18,12 @@ import (
 	"strings"
 )
 
-// Step is a command line and what came of it.
+// Step is a command line and its result.
 type Step struct {
-	Line     string // program and arguments, between spaces; _ stands for an empty one. After `keys` only their names count
+	Line     string // space-separated command; _ is an empty argument; the prefix `keys` compares field names only
 	Out, Err string
 	Code     int
-	Why      string // it differs from RabbitMQ's
+	Why      string // why the output differs from RabbitMQ's
 }
 
 // Args are the program and its arguments.
@@ -38,7 +37,7 @@ func (s *Step) Args() []string {
 	return args
 }
 
-// varying are the parts of outputs that no two runs share.
+// varying matches output that changes from run to run.
 var varying = []struct {
 	like *regexp.Regexp
 	as   string
@@ -49,16 +48,16 @@ var varying = []struct {
 	{regexp.MustCompile(`(127\.0\.0\.1\t)\d+`), "${1}PORT"},
 	{regexp.MustCompile(`rabbitmqctl-\w+`), "CLI"},
 	{regexp.MustCompile(`(internal_cluster_id\t)".*"`), `${1}"ID"`},
-	{regexp.MustCompile(`(│ leader +│ voter +)(│ \d+ *)+│`), "${1}│ …"}, // how far a replica is
+	{regexp.MustCompile(`(│ leader +│ voter +)(│ \d+ *)+│`), "${1}│ …"}, // replica progress
 }
 
-// drawn are lines as a VT100 draws them.
+// drawn matches VT100 line-drawing sequences.
 var drawn = regexp.MustCompile("\x1b\\(0([a-z]*)\x1b\\(B")
 
 var lineDrawing = strings.NewReplacer("j", "┘", "k", "┐", "l", "┌", "m", "└", "n", "┼", "q", "─", "t", "├", "u", "┤", "v", "┴", "w", "┬", "x", "│")
 
-// Settle replaces what no two runs share: addresses, process ids, the node's name. What
-// a tool says of its use, after an error, is left out.
+// Settle normalizes output that changes between runs: addresses, process IDs and the node name. It also drops the usage
+// text that follows an error.
 func (s *Step) Settle(node string) {
 	for _, text := range []*string{&s.Out, &s.Err} {
 		*text = strings.ReplaceAll(*text, node, "NODE")
@@ -73,8 +72,7 @@ func (s *Step) Settle(node string) {
 	}
 }
 
-// keys keeps the names of what a command tells, in their order in a text and sorted in
-// a document.
+// keys reduces output to its field names, in the original order for text and sorted for JSON.
 func keys(out string) string {
 	var document any
 	if json.Unmarshal([]byte(out), &document) == nil {
@@ -84,7 +82,7 @@ func keys(out string) string {
 		object, _ := document.(map[string]any)
 		return strings.Join(slices.Sorted(maps.Keys(object)), "\n") + "\n"
 	}
-	out, _, _ = strings.Cut(out, "\nReplication\n") // which is Warren's own
+	out, _, _ = strings.Cut(out, "\nReplication\n") // only Warren has this section
 	var names []string
 	for line := range strings.SplitSeq(out, "\n") {
 		name, _, _ := strings.Cut(line, ":")

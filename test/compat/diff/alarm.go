@@ -10,21 +10,21 @@ import (
 	"github.com/warrenmq/warren/test/httpcall"
 )
 
-// Short is what a node may lack.
+// Short is a resource that can raise an alarm.
 type Short string
 
-// The resources.
+// Resources that can raise an alarm.
 const (
 	Memory Short = "memory"
 	Disk   Short = "disk"
 )
 
-// told is how long Warren's nodes may take to tell each other that they are
-// short. No node shows what it has heard of the others.
+// told is the time allowed for an alarm to reach all Warren nodes. Nodes do not expose their view of remote alarms, so
+// it cannot be polled.
 const told = 1200 * time.Millisecond
 
-// bounds is how to raise an alarm and to take it back: rabbitmqctl's command,
-// and its argument, which Warren's nodes are told as it is.
+// bounds returns the rabbitmqctl command and the arguments that raise and clear the alarm. Warren accepts the same
+// arguments.
 func (w Short) bounds() (command, on, off string) {
 	if w == Memory {
 		return "set_vm_memory_high_watermark", "0.0000001", "0.6"
@@ -32,9 +32,8 @@ func (w Short) bounds() (command, on, off string) {
 	return "set_disk_free_limit", "1000000000000000", "50000000"
 }
 
-// Alarm makes nodes short of a resource, all of them when none is named, and
-// gives what ends it, which the end of the run does too. RabbitMQ has one node.
-// Its scenarios must run alone.
+// Alarm raises a resource alarm on the given nodes, or on all nodes if none is given. RabbitMQ has one node. The
+// returned function clears the alarm, as does the end of the run. The scenario must set Alone.
 func (s *S) Alarm(what Short, nodes ...int) (end func()) {
 	_, on, off := what.bounds()
 	s.limit(what, on, nodes)

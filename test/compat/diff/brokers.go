@@ -14,20 +14,20 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// Broker is where scenarios are run.
+// Broker is a running RabbitMQ node or Warren cluster that scenarios run against.
 type Broker struct {
-	Addrs []string // of AMQP
-	TLS   []string // of AMQP with TLS, where the machine has an address of its own not on the loopback
+	Addrs []string // AMQP addresses
+	TLS   []string // AMQPS addresses; not loopback if the machine has another address
 
 	Certificates Certificates // for TLS
 	HTTP         string       // the management API's host:port; "" on Warren
 	Ctl          []string     // the environment for rabbitmqctl
 
-	warren  *cluster.Warren // nil: RabbitMQ
-	clients []*http.Client  // of each node
+	warren  *cluster.Warren // nil for RabbitMQ
+	clients []*http.Client  // one per node
 }
 
-// Plugins is what RabbitMQ runs with; all of them come with Debian's package.
+// Plugins returns the RabbitMQ plugins to enable. All ship with Debian's package.
 func Plugins() []string {
 	return []string{
 		"rabbitmq_management", "rabbitmq_consistent_hash_exchange", "rabbitmq_random_exchange",
@@ -35,9 +35,8 @@ func Plugins() []string {
 	}
 }
 
-// StartRabbitMQ starts one node, with everything as it is by default. A node
-// that runs already is used instead when its description's file is named by
-// WARREN_COMPAT_RABBITMQ: see the command test/compat/rabbitmq.
+// StartRabbitMQ starts one node with default settings. If WARREN_COMPAT_RABBITMQ names a file written by the command
+// test/compat/rabbitmq, it uses that running node instead.
 func StartRabbitMQ(ctx context.Context) (*Broker, func() error, error) {
 	if file := os.Getenv("WARREN_COMPAT_RABBITMQ"); file != "" {
 		b, err := os.ReadFile(file)
@@ -78,10 +77,10 @@ func runRabbitMQ(ctx context.Context, certs Certificates, prefix, release string
 	}
 	set, err := cluster.RunRabbitMQWith(ctx, cluster.RabbitMQOptions{
 		Size: 1, Plugins: Plugins(), Prefix: prefix,
-		Config: "collect_statistics_interval = 500\n" + // ms: what the management API tells is 5 s old else
+		Config: "collect_statistics_interval = 500\n" + // milliseconds; by default, statistics lag by 5 s
 			"listeners.ssl.default = " + secure + "\nssl_options.verify = verify_peer\nssl_options.cacertfile = " + certs.file("ca") +
 			"\nssl_options.certfile = " + certs.file("server") + "\nssl_options.keyfile = " + certs.key("server") +
-			"\nssl_options.fail_if_no_peer_cert = false\n", // which newer releases of Erlang have true by default
+			"\nssl_options.fail_if_no_peer_cert = false\n", // newer Erlang releases default to true
 	})
 	if err != nil {
 		return nil, nil, err
@@ -98,12 +97,11 @@ func runRabbitMQ(ctx context.Context, certs Certificates, prefix, release string
 }
 
 const (
-	reference = "3.10." // the release whose answers the scenarios' deltas start from
-	latest    = "4.2."  // that of test/compat/latest
+	reference = "3.10." // the release that scenario deltas are relative to
+	latest    = "4.2."  // the release that test/compat/latest uses
 )
 
-// checkVersion refuses a RabbitMQ that the scenarios were not written beside:
-// every Delta would be wrong.
+// checkVersion rejects an unexpected RabbitMQ release, for which every Delta would be wrong.
 func (b *Broker) checkVersion(ctx context.Context, release string) error {
 	s := &S{ctx: ctx, broker: b}
 	var answer struct {
@@ -121,7 +119,7 @@ func (b *Broker) checkVersion(ctx context.Context, release string) error {
 	})
 }
 
-// StartWarren starts three nodes, with arguments of their own.
+// StartWarren starts three nodes with the given extra arguments.
 func StartWarren(ctx context.Context, args ...string) (*Broker, func() error, *cluster.Warren, error) {
 	certs, err := newCertificates()
 	if err != nil {

@@ -19,7 +19,7 @@ type authority struct {
 	key  *ecdsa.PrivateKey
 }
 
-// newCertificates fills a new folder with what brokers and clients need for TLS.
+// newCertificates writes TLS certificates and keys for brokers and clients to a new directory.
 func newCertificates() (c Certificates, err error) {
 	dir, err := os.MkdirTemp("", "certificates-")
 	if err != nil {
@@ -46,7 +46,7 @@ func newCertificates() (c Certificates, err error) {
 	return c, nil
 }
 
-// issue writes a certificate and its key: an authority's own where it is by none.
+// issue writes a certificate and its key. If by is zero, it creates a self-signed CA.
 func (c Certificates) issue(name string, by authority) (authority, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

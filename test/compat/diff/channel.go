@@ -14,7 +14,7 @@ import (
 type Channel struct {
 	conn      *Conn
 	number    uint16
-	closed    bool // its close is in the transcript
+	closed    bool // the close has been recorded
 	confirmed map[uint64]string
 }
 
@@ -35,7 +35,7 @@ func (ch *Channel) record(it Item) {
 	}
 }
 
-// Open opens the channel, also again. Only a refusal is recorded.
+// Open opens or reopens the channel. Only a refusal is recorded.
 func (ch *Channel) Open() {
 	ch.closed = false
 	mark := len(ch.s().lines)
@@ -44,8 +44,8 @@ func (ch *Channel) Open() {
 	}
 }
 
-// Send sends a method and waits for nothing: for those without an answer, with
-// no-wait, or whose answer is looked at later with Answer.
+// Send sends a method without waiting. Use it for asynchronous and no-wait methods, or read the response later with
+// Answer.
 func (ch *Channel) Send(m wire.Method) {
 	ch.s().Record("%s > %s", ch.name(), methodText(m))
 	ch.write(wire.AppendMethodFrame(nil, ch.number, m))
@@ -58,22 +58,20 @@ func (ch *Channel) write(b []byte) {
 	ch.conn.write(b)
 }
 
-// Do sends a method and records its answer, which may be a close of the
-// channel or of the connection. Deliveries, returns and confirms that come
-// meanwhile wait for Expect.
+// Do sends a method and records the response, which may be a channel or connection close. Deliveries, returns and
+// confirms that arrive meanwhile are buffered for Expect.
 func (ch *Channel) Do(m wire.Method) Item {
 	ch.Send(m)
 	return ch.await("answer to "+m.Name(), Item.answer)
 }
 
-// Answer records the answer to a method that was sent before.
+// Answer records the response to a method sent earlier.
 func (ch *Channel) Answer() Item { return ch.await("answer", Item.answer) }
 
-// Expect records the next thing that came, whatever it is.
+// Expect records the next item received, of any kind.
 func (ch *Channel) Expect() Item { return ch.await("frame", func(Item) bool { return true }) }
 
-// ExpectN records the next n things in the order they came; it stops at the
-// end of the channel.
+// ExpectN records the next n items in arrival order. It stops early if the channel closes.
 func (ch *Channel) ExpectN(n int) []Item {
 	var all []Item
 	for range n {
@@ -106,9 +104,8 @@ func (ch *Channel) await(what string, wanted func(Item) bool) Item {
 	}
 }
 
-// Quiet records that nothing has come that was not looked at, as of a round
-// trip to the channel; with queues, as of a round trip to each of them. What
-// came is recorded instead.
+// Quiet makes a round trip on the channel, or to each of the given queues. It then records any unread items, or that
+// there were none.
 func (ch *Channel) Quiet(queues ...string) {
 	s := ch.s()
 	mark := len(s.lines)
@@ -150,7 +147,7 @@ func (ch *Channel) PublishWith(m *wire.BasicPublish, p P, body string) {
 	ch.PublishRaw(m, raw, body)
 }
 
-// PublishRaw sends a message whose property flags and list are given in octets.
+// PublishRaw sends a message whose property flags and list are already encoded.
 func (ch *Channel) PublishRaw(m *wire.BasicPublish, raw []byte, body string) {
 	ch.s().Record("%s > %s%s %s", ch.name(), methodText(m), rawProperties(raw), bodyText([]byte(body)))
 	b := wire.AppendMethodFrame(nil, ch.number, m)
@@ -181,12 +178,11 @@ func (ch *Channel) Body(b string) {
 	ch.write(wire.AppendFrame(nil, wire.FrameBody, ch.number, []byte(b)))
 }
 
-// Confirm is confirm.select.
+// Confirm sends confirm.select.
 func (ch *Channel) Confirm() Item { return ch.Do(&wire.ConfirmSelect{}) }
 
-// Confirms waits until n more messages are confirmed and records them in the
-// order of their numbers, whatever their order and grouping was. For how
-// confirms and returns follow each other, use Expect.
+// Confirms waits for n more confirms and records them by sequence number, regardless of arrival order and batching. Use
+// Expect to check the order of confirms and returns.
 func (ch *Channel) Confirms(n int) []string {
 	if ch.confirmed == nil {
 		ch.confirmed = make(map[uint64]string)
@@ -228,7 +224,7 @@ func (ch *Channel) confirm(fresh map[uint64]string, tag uint64, multiple bool, a
 	for t := from; t <= tag; t++ {
 		if _, ok := ch.confirmed[t]; ok {
 			if !multiple {
-				fresh[t] += "+" + answer // told twice
+				fresh[t] += "+" + answer // confirmed twice
 			}
 			continue
 		}
@@ -236,14 +232,14 @@ func (ch *Channel) confirm(fresh map[uint64]string, tag uint64, multiple bool, a
 	}
 }
 
-// Queue declares a queue of the run's kind, and gives its name.
+// Queue declares a queue of the run's kind and returns its name.
 func (ch *Channel) Queue(what string, args T) string {
 	name := ch.s().Name(what)
 	ch.Declare(wire.QueueDeclare{Queue: name, Arguments: args})
 	return name
 }
 
-// Declare declares a queue as told and of the run's kind. Warren leads it where it is declared first.
+// Declare sends m, adjusted to the run's queue kind. On Warren, the node that first declares a queue leads it.
 func (ch *Channel) Declare(m wire.QueueDeclare) Item {
 	ch.s().Record("%s > %s", ch.name(), strings.Replace(methodText(&m), "queue.declare queue=", "queue ", 1))
 	args := m.Arguments
@@ -259,13 +255,13 @@ func (ch *Channel) Declare(m wire.QueueDeclare) Item {
 		m.Exclusive = true
 	}
 	if s := ch.s(); s.away && !m.Exclusive && ch.conn.opts.vhost == "/" {
-		s.Silently(func() { s.sideChannel().Do(&m) }) // what is refused there is refused here, too
+		s.Silently(func() { s.sideChannel().Do(&m) }) // a refusal recurs in the recorded declaration
 	}
 	ch.write(wire.AppendMethodFrame(nil, ch.number, &m))
 	return ch.Answer()
 }
 
-// Exchange declares a durable exchange, and gives its name.
+// Exchange declares a durable exchange and returns its name.
 func (ch *Channel) Exchange(what, kind string, args T) string {
 	name := ch.s().Name(what)
 	ch.Do(&wire.ExchangeDeclare{Exchange: name, Type: kind, Durable: true, Arguments: args})
@@ -282,15 +278,15 @@ func (ch *Channel) Consume(queue, tag string, args T) Item {
 	return ch.Do(&wire.BasicConsume{Queue: queue, ConsumerTag: tag, Arguments: args})
 }
 
-// ConsumeNoAck subscribes without them.
+// ConsumeNoAck subscribes in no-ack mode.
 func (ch *Channel) ConsumeNoAck(queue, tag string, args T) Item {
 	return ch.Do(&wire.BasicConsume{Queue: queue, ConsumerTag: tag, NoAck: true, Arguments: args})
 }
 
-// Get is basic.get, to be acknowledged.
+// Get sends basic.get with manual acknowledgement.
 func (ch *Channel) Get(queue string) Item { return ch.Do(&wire.BasicGet{Queue: queue}) }
 
-// GetNoAck is basic.get that settles at once.
+// GetNoAck sends basic.get in no-ack mode.
 func (ch *Channel) GetNoAck(queue string) Item {
 	return ch.Do(&wire.BasicGet{Queue: queue, NoAck: true})
 }
@@ -298,17 +294,17 @@ func (ch *Channel) GetNoAck(queue string) Item {
 // Ack acknowledges one delivery.
 func (ch *Channel) Ack(tag uint64) { ch.Send(&wire.BasicAck{DeliveryTag: tag}) }
 
-// Nack is basic.nack of one delivery.
+// Nack sends basic.nack for one delivery.
 func (ch *Channel) Nack(tag uint64, requeue bool) {
 	ch.Send(&wire.BasicNack{DeliveryTag: tag, Requeue: requeue})
 }
 
-// Reject is basic.reject.
+// Reject sends basic.reject.
 func (ch *Channel) Reject(tag uint64, requeue bool) {
 	ch.Send(&wire.BasicReject{DeliveryTag: tag, Requeue: requeue})
 }
 
-// Qos sets the prefetch of the consumers to come.
+// Qos sets the prefetch count for new consumers.
 func (ch *Channel) Qos(prefetch uint16) Item { return ch.Do(&wire.BasicQos{PrefetchCount: prefetch}) }
 
 // Close closes the channel and records the answer.
@@ -316,8 +312,8 @@ func (ch *Channel) Close() Item {
 	return ch.Do(&wire.ChannelClose{ReplyCode: wire.ReplySuccess, ReplyText: "bye"})
 }
 
-// Await waits on this channel until a queue has this many ready messages and
-// consumers; -1 is any.
+// Await polls on this channel until a queue has the given numbers of ready messages and consumers. -1 matches any
+// number.
 func (ch *Channel) Await(queue string, messages, consumers int) {
 	ch.s().Eventually(fmt.Sprintf("queue %s has %s ready, %s consumers", queue, count(messages), count(consumers)), func() bool {
 		return ch.has(queue, messages, consumers)

@@ -44,7 +44,7 @@ func compare(reference, warren []string) []edit {
 	return edits
 }
 
-// changes is the lines of a comparison that differ, as a Delta is written.
+// changes formats the differing lines in the syntax of Scenario.Delta.
 func changes(edits []edit) string {
 	var lines []string
 	for _, e := range edits {
@@ -55,7 +55,7 @@ func changes(edits []edit) string {
 	return strings.Join(lines, "\n")
 }
 
-// whole is a comparison with all its lines.
+// whole formats a comparison, including unchanged lines.
 func whole(edits []edit) string {
 	var lines []string
 	for _, e := range edits {
@@ -64,7 +64,7 @@ func whole(edits []edit) string {
 	return strings.Join(lines, "\n")
 }
 
-// tidy takes the indentation of the source off an expected text.
+// tidy strips source code indentation from an expected text.
 func tidy(text string) string {
 	var lines []string
 	for l := range strings.Lines(text) {

@@ -14,21 +14,21 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Conn is a client's connection that says what it is told to, and no more:
-// only closes are answered by themselves, unless ManualClose.
+// Conn is a client connection that sends only the frames that the scenario requests. The exception is close-ok, which
+// is automatic unless ManualClose is set.
 type Conn struct {
 	s    *S
 	name string
 	net  net.Conn
 	opts login
 	next uint16 // the last channel opened
-	over bool   // its end is in the transcript
+	over bool   // the close has been recorded
 	read chan struct{}
 
 	mu      sync.Mutex
-	inbox   map[uint16][]Item // by channel; what concerns the connection in 0
-	ended   bool              // connection.close or the end of the socket has come
-	changed chan struct{}     // closed and renewed with every item
+	inbox   map[uint16][]Item // by channel number; 0 is the connection
+	ended   bool              // received connection.close or EOF
+	changed chan struct{}     // closed and replaced for every item
 }
 
 // dial opens a socket to the node.
@@ -58,7 +58,7 @@ func (s *S) socket(node int, secure *tls.Config) (net.Conn, error) {
 	return n, nil
 }
 
-// follow reads to the end of the socket.
+// follow reads frames until the socket closes.
 func (c *Conn) follow() {
 	defer close(c.read)
 	in := bufio.NewReaderSize(c.net, 64<<10)
@@ -76,7 +76,7 @@ func (c *Conn) follow() {
 			it := Item{end: true}
 			if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
 				if _, ok := errors.AsType[*net.OpError](err); !ok {
-					it.fault = err // what it wrote is not AMQP
+					it.fault = err // the broker sent invalid AMQP
 				}
 			}
 			c.add(0, it)
@@ -88,7 +88,7 @@ func (c *Conn) follow() {
 	}
 }
 
-// add takes an item in and answers closes.
+// add buffers a received item and replies to a close with close-ok.
 func (c *Conn) add(channel uint16, it Item) {
 	if !c.opts.manualClose {
 		switch it.Method.(type) {
@@ -108,8 +108,8 @@ func (c *Conn) add(channel uint16, it Item) {
 	c.changed = make(chan struct{})
 }
 
-// take waits for the first item of a channel that is wanted. Without one, it
-// says whether the connection has ended.
+// take waits for the first item on the channel that matches wanted. If none arrives, it reports whether the connection
+// has closed.
 func (c *Conn) take(channel uint16, limit time.Duration, wanted func(Item) bool) (it Item, ok, ended bool) {
 	late := time.NewTimer(limit)
 	defer late.Stop()
@@ -137,7 +137,7 @@ func (c *Conn) take(channel uint16, limit time.Duration, wanted func(Item) bool)
 	}
 }
 
-// without takes an item out, which is most often the first of many.
+// without removes item i, which is usually the first of many.
 func without(items []Item, i int) []Item {
 	if i == 0 {
 		return items[1:]
@@ -145,12 +145,12 @@ func without(items []Item, i int) []Item {
 	return slices.Delete(items, i, i+1)
 }
 
-// finish records the end of the connection: what it was told, and the socket.
+// finish records the broker's connection.close and the closing of the socket.
 func (c *Conn) finish() Item {
 	var told Item
 	for {
 		it, ok, _ := c.take(0, answerLimit, func(Item) bool { return true })
-		if !ok { // ended, and the socket is still open
+		if !ok { // the connection is closed, but the socket is still open
 			it, ok = c.more()
 			if !ok {
 				c.s.stop("%s: the socket stays open", c.name)
@@ -172,8 +172,7 @@ func (c *Conn) finish() Item {
 	}
 }
 
-// more waits for what else comes on a connection that was closed: the end of
-// its socket at last.
+// more waits for the next item after connection.close. The last item is EOF.
 func (c *Conn) more() (Item, bool) {
 	late := time.NewTimer(answerLimit)
 	defer late.Stop()
@@ -198,8 +197,7 @@ func (c *Conn) more() (Item, bool) {
 
 func (c *Conn) record(it Item) { c.s.Record("%s < %s", c.name, it.line(c.opts.frames, c.s.counters)) }
 
-// write sends octets. A socket that the broker has closed is recorded with
-// what it said before, and ends the run.
+// write sends raw bytes. If the broker has closed the socket, it records the broker's last frames and stops the run.
 func (c *Conn) write(b []byte) {
 	if c.over {
 		c.s.stop("%s is closed", c.name)
@@ -214,7 +212,7 @@ func (c *Conn) write(b []byte) {
 	}
 }
 
-// Bytes sends octets as they are; what says to the reader what they are.
+// Bytes sends raw bytes, with a description for the transcript.
 func (c *Conn) Bytes(what string, b []byte) {
 	c.s.Record("%s > %s", c.name, what)
 	c.write(b)
@@ -238,14 +236,12 @@ func (c *Conn) Do(m wire.Method) Item {
 	return c.answer(m.Name(), func(it Item) bool { return it.answer() })
 }
 
-// Expect records the next thing that concerns the connection: a method of
-// channel 0, a protocol header, or its end.
+// Expect records the next connection-level item: a method on channel 0, a protocol header or a close.
 func (c *Conn) Expect() Item {
 	return c.answer("anything", func(it Item) bool { return it.Method != nil || it.header != nil })
 }
 
-// Next records the next thing on channel 0, a close too, and answers nothing:
-// for connections with ManualClose.
+// Next records the next item on channel 0, including a close, without replying. Use it with ManualClose.
 func (c *Conn) Next() Item {
 	it, ok, _ := c.take(0, answerLimit, func(it Item) bool { return !it.heartbeat })
 	if !ok {
@@ -278,7 +274,7 @@ func (c *Conn) answer(to string, wanted func(Item) bool) Item {
 	return c.within(answerLimit, to, wanted)
 }
 
-// Within is Expect with a time of its own: for what comes late.
+// Within is Expect with a custom timeout.
 func (c *Conn) Within(limit time.Duration) Item {
 	return c.within(limit, "anything", func(it Item) bool { return it.Method != nil || it.header != nil })
 }
@@ -303,7 +299,7 @@ func (c *Conn) within(limit time.Duration, to string, wanted func(Item) bool) It
 	}
 }
 
-// Unasked records what has come for the connection that is no answer.
+// Unasked records the unsolicited connection-level items received so far.
 func (c *Conn) Unasked() {
 	for n := 0; ; n++ {
 		it, ok, _ := c.take(0, 0, func(it Item) bool { return it.Method != nil && !it.answer() })
@@ -318,22 +314,22 @@ func (c *Conn) Unasked() {
 	}
 }
 
-// Close closes the connection in order and records how that went. As clients
-// do, it closes the socket at close-ok: RabbitMQ waits for that.
+// Close closes the connection gracefully and records the result. Like real clients, it closes the socket after
+// close-ok, which RabbitMQ waits for.
 func (c *Conn) Close() {
 	c.Do(&wire.ConnectionClose{ReplyCode: wire.ReplySuccess, ReplyText: "bye"})
 	c.over = true
 	c.net.Close()
 }
 
-// Cut closes the socket without a word.
+// Cut closes the socket without sending connection.close.
 func (c *Conn) Cut() {
 	c.s.Record("%s > cut", c.name)
 	c.over = true
 	c.net.Close()
 }
 
-// Over says whether the connection's end is in the transcript.
+// Over reports whether the connection's close has been recorded.
 func (c *Conn) Over() bool { return c.over }
 
 // Channel opens the next channel. Its open-ok is not recorded.
@@ -344,13 +340,13 @@ func (c *Conn) Channel() *Channel {
 	return ch
 }
 
-// Number is a channel by its number, not opened.
+// Number returns channel n without opening it.
 func (c *Conn) Number(n uint16) *Channel {
 	c.next = max(c.next, n)
 	return &Channel{conn: c, number: n}
 }
 
-// forget closes a channel without a record.
+// forget closes a channel without recording it.
 func (c *Conn) forget(ch *Channel) {
 	if !ch.closed && !c.over {
 		c.s.Silently(func() { ch.Do(&wire.ChannelClose{ReplyCode: wire.ReplySuccess}) })

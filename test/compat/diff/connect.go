@@ -8,37 +8,37 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// login is how a client presents itself.
+// login holds a client's connection options.
 type login struct {
 	user, password string
 	vhost          string
-	sasl           bool // mechanism and response are the scenario's
+	sasl           bool // the scenario supplies the mechanism and response
 	mechanism      string
 	response       []byte
 	properties     wire.Table
-	without        []string // capabilities
+	without        []string // capabilities to omit
 	tune           *wire.ConnectionTuneOk
-	node           int // 1 and up: this one; 0: the next
+	node           int // 1-based node number; 0 for round-robin
 	manualClose    bool
 	frames         bool
-	tls            *tls.Config // nil: plain
-	told           []string    // of what is special, for the transcript
+	tls            *tls.Config // nil for plain TCP
+	told           []string    // non-default options, for the transcript
 }
 
 // Option changes how Connect logs in.
 type Option func(*login)
 
-// As logs in as another user than guest.
+// As logs in as the given user instead of guest.
 func As(user, password string) Option {
 	return func(l *login) { l.user, l.password = user, password; l.tell("user=" + user) }
 }
 
-// VHost opens another virtual host than "/".
+// VHost opens the given virtual host instead of "/".
 func VHost(name string) Option {
 	return func(l *login) { l.vhost = name; l.tell("vhost=" + text(name)) }
 }
 
-// SASL uses a mechanism with its response.
+// SASL sets the authentication mechanism and response.
 func SASL(mechanism string, response []byte) Option {
 	return func(l *login) {
 		l.sasl, l.mechanism, l.response = true, mechanism, response
@@ -46,7 +46,7 @@ func SASL(mechanism string, response []byte) Option {
 	}
 }
 
-// Without leaves out capabilities; a client has all of them else.
+// Without omits client capabilities. By default, all are advertised.
 func Without(capabilities ...string) Option {
 	return func(l *login) { l.without = capabilities; l.tell("without " + strings.Join(capabilities, " ")) }
 }
@@ -56,7 +56,7 @@ func Property(key string, value any) Option {
 	return func(l *login) { l.properties[key] = value; l.tell(key + "=" + valueText(value)) }
 }
 
-// Tune is the client's tune-ok: 2047, 131072, 0 else.
+// Tune sets the values in tune-ok. The defaults are 2047, 131072 and 0.
 func Tune(channelMax uint16, frameMax uint32, heartbeat uint16) Option {
 	return func(l *login) {
 		l.tune = &wire.ConnectionTuneOk{ChannelMax: channelMax, FrameMax: frameMax, Heartbeat: heartbeat}
@@ -64,19 +64,19 @@ func Tune(channelMax uint16, frameMax uint32, heartbeat uint16) Option {
 	}
 }
 
-// Node is the node to connect to, from 1 on; RabbitMQ has but one.
+// Node selects the node to connect to, counting from 1. RabbitMQ has only one.
 func Node(n int) Option { return func(l *login) { l.node = n } }
 
 // ManualClose leaves it to the scenario to answer connection.close and
 // channel.close.
 func ManualClose() Option { return func(l *login) { l.manualClose = true } }
 
-// ShowFrames records in how many frames a body came.
+// ShowFrames records the number of frames in each message body.
 func ShowFrames() Option { return func(l *login) { l.frames = true } }
 
 func (l *login) tell(what string) { l.told = append(l.told, what) }
 
-// capabilities is what a client can say of itself.
+// capabilities lists the capabilities that a client can advertise.
 var capabilities = []string{
 	"publisher_confirms", "exchange_exchange_bindings", "basic.nack", "consumer_cancel_notify",
 	"connection.blocked", "authentication_failure_close",
@@ -90,7 +90,7 @@ func newLogin(options []Option) login {
 	return l.complete()
 }
 
-// complete fills in what a plain client says.
+// complete fills in the defaults.
 func (l login) complete() login {
 	if l.user == "" {
 		l.user, l.password = "guest", "guest"
@@ -119,8 +119,8 @@ func (l login) complete() login {
 	return l
 }
 
-// Connect logs in on a new connection, on Warren through the next node. Of the
-// handshake only a refusal is recorded: see Dial for the rest.
+// Connect opens a connection and logs in, rotating through Warren's nodes. The handshake is recorded only if it fails.
+// Use Dial to test the handshake itself.
 func (s *S) Connect(options ...Option) *Conn {
 	l := newLogin(options)
 	c := s.open(l)
@@ -129,7 +129,7 @@ func (s *S) Connect(options ...Option) *Conn {
 	return c
 }
 
-// Dial opens a socket and says nothing.
+// Dial opens a socket without sending anything.
 func (s *S) Dial(options ...Option) *Conn {
 	c := s.open(newLogin(options))
 	s.Record("%s dials", c.name)
@@ -145,7 +145,7 @@ func (s *S) open(l login) *Conn {
 	return s.dial(fmt.Sprintf("c%d", s.named), node, l)
 }
 
-// handshake goes as far as the broker lets it, and records only what went wrong.
+// handshake performs the AMQP handshake and records only failures.
 func (c *Conn) handshake() {
 	l := c.opts
 	mark := len(c.s.lines)
@@ -157,7 +157,7 @@ func (c *Conn) handshake() {
 	for _, step := range steps {
 		before := len(c.s.lines)
 		step()
-		if c.over { // the transcript tells what the last step met
+		if c.over { // the transcript shows how the last step failed
 			c.s.lines = append(c.s.lines[:mark:mark], c.s.lines[before:]...)
 			return
 		}

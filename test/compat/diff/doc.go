@@ -1,11 +1,9 @@
-// Package diff holds Warren against RabbitMQ. A Scenario is a short program of
-// AMQP operations; it runs on Debian's RabbitMQ and on a cluster of three
-// Warren nodes, and what the two answer, the transcript, must be the same. The
-// table of scenarios is package test/compat/scenarios.
+// Package diff compares Warren with RabbitMQ. A Scenario is a short sequence of AMQP operations. It runs on Debian's
+// RabbitMQ and on a three-node Warren cluster, and the two transcripts must match. The scenarios are in package
+// test/compat/scenarios.
 //
-// A scenario is a function of *S. Connections are clients that say what they
-// are told to and no more; each goes to the next node of Warren. What is sent
-// and what is answered becomes lines of the transcript:
+// A scenario is a function of *S. Its connections send only the frames that it requests, and rotate through Warren's
+// nodes. Each request and response becomes a line of the transcript:
 //
 //	{Name: "E10/passive declare of nothing", Run: func(s *S) {
 //		ch := s.Connect().Channel()
@@ -16,20 +14,17 @@
 //	c1.1 > queue.declare queue=q passive
 //	c1.1 < channel.close 404 "NOT_FOUND - no queue 'q' in vhost '/'" (50,10)
 //
-// Channel.Do sends a method and records its answer, or the close that came
-// instead; Send waits for nothing, Answer gets the answer later. What comes when
-// it comes (deliveries, returns, confirms, basic.cancel) waits until Expect
-// or ExpectN records it; Confirms is for
-// acks whose grouping does not matter. Quiet says that nothing else came, as of a
-// round trip to the channel and to queues. Nothing sleeps for what can be asked:
-// Eventually, Await, S.Queue and S.Gone ask until it is so and record only that;
-// S.Pause is for what time alone brings.
+// Channel.Do sends a method and records the response or the resulting close. Send does not wait, and Answer reads the
+// response later. Asynchronous methods (deliveries, returns, confirms, basic.cancel) are buffered until Expect or
+// ExpectN records them. Use Confirms if the batching of acks does not matter. Quiet makes a round trip and records that
+// nothing else arrived. Poll instead of sleeping: Eventually, Await, S.Queue and S.Gone record only the outcome.
+// Use S.Pause only for timed behavior.
 //
 //	{Name: "H18,J5/a rejected message is dead-lettered", Kinds: Everywhere(), Run: func(s *S) {
 //		ch := s.Connect().Channel()
 //		dead := ch.Queue("dead", nil)       // a queue of the run's kind
 //		q := ch.Queue("q", T{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead})
-//		s.Put(q, "a", "b")                  // published aside and confirmed
+//		s.Put(q, "a", "b")                  // published on a hidden connection
 //		other := s.Connect().Channel()      // through another node
 //		other.Consume(q, "tag", nil)
 //		other.Reject(other.Expect().Tag(), false)
@@ -39,15 +34,12 @@
 //		ch.Get(dead)                        // x-death with its order and types
 //	}},
 //
-// Kinds is the kinds of queue that the scenario runs with on Warren; RabbitMQ
-// runs with a durable classic queue, which all kinds must be like. Quorum and
-// transient queues are led by another node than that of the client that declares
-// them. A connection that is closed by the broker is answered by itself (unless
-// ManualClose) and its end recorded; a run that goes on with what is closed, or
-// waits in vain, ends there with a line "stopped: ...", which fails on Warren even
-// when RabbitMQ stops there too.
+// Kinds lists the queue kinds to run with on Warren. Each must behave like a durable classic queue on RabbitMQ. Quorum
+// and transient queues are placed on a different node from the declaring client. When the broker closes a connection,
+// the client sends close-ok (unless ManualClose is set) and records the close. A run that uses a closed connection or
+// times out ends with the line "stopped: ...". On Warren that is a failure, even if RabbitMQ stops at the same point.
 //
-// At frame level, Dial says nothing by itself, and anything can be sent:
+// For frame-level tests, Dial skips the handshake and Bytes sends arbitrary data:
 //
 //	{Name: "A9/a frame that ends wrong", Run: func(s *S) {
 //		c := s.Connect()
@@ -55,21 +47,19 @@
 //		c.Expect()
 //	}},
 //
-// Names come from S.Name, users, virtual hosts and policies from S.User,
-// S.VHost and S.Policy; all are made unique, appear as they were asked for, and
-// go with the run. S.HTTP is any request of RabbitMQ's management API. S.Alarm
-// makes nodes short of memory or disk space; what disturbs others runs Alone.
+// S.Name, S.User, S.VHost and S.Policy create unique names and objects, which appear in the transcript without their
+// suffix and are deleted after the run. S.HTTP calls the management API. S.Alarm raises a memory or disk alarm.
+// A scenario that would disturb others sets Alone.
 //
-// Where RabbitMQ 4.x differs from Debian's 3.10, or Warren on purpose from
-// both, a scenario has a Delta: the lines that differ ("- " RabbitMQ 3.10's, "+ "
-// Warren's), as a failure prints them, with a Source for 4.x's behaviour, or in
-// Differs the row of a difference that package scenarios names. Upgrade is a function that rewrites 3.10's lines,
-// where many scenarios would have the same Delta. Want is a whole transcript, for what 3.10 does
-// not have at all. An expectation is never taken from what Warren does.
+// If RabbitMQ 4.x differs from Debian's 3.10, or Warren deliberately differs from both, the scenario's Delta lists the
+// differing lines as a failure prints them ("- " for 3.10, "+ " for Warren). Source cites the 4.x behavior, or Differs
+// names the compatibility row of the deliberate difference. Upgrade rewrites 3.10's lines when many scenarios would
+// need the same Delta. Want is a complete transcript, for features that 3.10 lacks. Never derive an expectation from
+// Warren's own output.
 //
 // RabbitMQ's transcripts are committed as Recordings, and the tests replay them
 // by default. After adding or changing a scenario, run `make compat-record`.
 //
-// Authors look at one broker alone with WARREN_COMPAT_ONLY=rabbitmq (or warren)
-// and go test -v, and share one RabbitMQ: see the command test/compat/rabbitmq.
+// To print one broker's transcripts, run go test -v with WARREN_COMPAT_ONLY=rabbitmq (or warren). To reuse one
+// RabbitMQ node across runs, see the command test/compat/rabbitmq.
 package diff

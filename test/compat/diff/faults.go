@@ -5,11 +5,10 @@ import (
 	"time"
 )
 
-// backLimit is how long killed nodes may take until the cluster is whole again after a run.
+// backLimit is the time allowed for killed nodes to rejoin after a run.
 const backLimit = time.Minute
 
-// Kill ends nodes of Warren's, from 1 on, without a goodbye. They are started again after the run, whose scenario
-// must have Faults.
+// Kill kills the given Warren nodes, counting from 1. They restart after the run. The scenario must set Faults.
 func (s *S) Kill(nodes ...int) {
 	w := s.broker.warren
 	s.Cleanup(s.startAll)
@@ -21,7 +20,7 @@ func (s *S) Kill(nodes ...int) {
 	}
 }
 
-// KillAll ends all nodes at once and starts them again.
+// KillAll kills all nodes at once and restarts them.
 func (s *S) KillAll() {
 	if err := s.broker.warren.Kill(); err != nil {
 		s.stop("%v", err)
@@ -30,7 +29,7 @@ func (s *S) KillAll() {
 	s.startAll()
 }
 
-// startAll starts what was killed and waits until the cluster is whole.
+// startAll restarts the killed nodes and waits for them to rejoin.
 func (s *S) startAll() {
 	w := s.broker.warren
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(s.ctx), backLimit)

@@ -10,26 +10,24 @@ import (
 	"github.com/warrenmq/warren/test/httpcall"
 )
 
-// Reply is the answer to a request of the management API.
+// Reply is a management API response.
 type Reply struct {
 	Status int
 	JSON   any // objects as map[string]any, numbers as float64
 }
 
-// Field is a field of the answer, nil where there is none.
+// Field returns a field of the response, or nil if it is absent.
 func (r Reply) Field(name string) any {
 	m, _ := r.JSON.(map[string]any)
 	return m[name]
 }
 
-// HTTP makes a request of the management API, with a body that is marshalled
-// unless nil, and records its status and, of an error, what is told. The path
-// is RabbitMQ's: "/api/policies/%2F/p". What else matters of the answer is the
-// scenario's to record.
+// HTTP sends a management API request to a path such as "/api/policies/%2F/p". A non-nil body is sent as JSON. It
+// records the status and any error message. The scenario records other parts of the response itself.
 func (s *S) HTTP(method, path string, body any) Reply {
 	status, answer := s.request(method, path, body)
 	r := Reply{Status: status}
-	json.Unmarshal(answer, &r.JSON) // there may be none
+	json.Unmarshal(answer, &r.JSON) // the body may be empty
 	line := fmt.Sprintf("%s %s -> %d", method, path, status)
 	if status >= 400 {
 		line += fmt.Sprintf(" %v: %v", r.Field("error"), r.Field("reason"))
@@ -38,14 +36,14 @@ func (s *S) HTTP(method, path string, body any) Reply {
 	return r
 }
 
-// Agreed waits until every node answers a GET so.
+// Agreed polls path until every node's response satisfies the condition.
 func (s *S) Agreed(path, what string, so func(Reply) bool) {
 	s.Eventually(what, func() bool {
 		for node := range s.broker.clients {
 			var r Reply
 			status, answer := s.requestOf(node, http.MethodGet, path, nil)
 			r.Status = status
-			json.Unmarshal(answer, &r.JSON) // there may be none
+			json.Unmarshal(answer, &r.JSON) // the body may be empty
 			if !so(r) {
 				return false
 			}
@@ -54,12 +52,12 @@ func (s *S) Agreed(path, what string, so func(Reply) bool) {
 	})
 }
 
-// request is one to the first node, whose answer is any node's.
+// request sends a request to the first node. Any node would give the same response.
 func (s *S) request(method, path string, body any) (int, []byte) {
 	return s.requestOf(0, method, path, body)
 }
 
-// requestOf is one to a node.
+// requestOf sends a request to the given node.
 func (s *S) requestOf(node int, method, path string, body any) (int, []byte) {
 	var in string
 	if body != nil {
@@ -85,8 +83,8 @@ func (s *S) prepare(path string, body any) {
 	s.Cleanup(func() { s.request(http.MethodDelete, path, nil) })
 }
 
-// User makes a user with password "secret", tags and, in "/", permissions;
-// it goes with the run.
+// User creates a user with the password "secret" and the given tags and permissions in "/". The user is deleted after
+// the run.
 func (s *S) User(what, tags, configure, write, read string) string {
 	name := what + s.suffix
 	s.prepare("/api/users/"+name, T{"password": "secret", "tags": tags})
@@ -103,7 +101,7 @@ func (s *S) Permit(user, vhost, configure, write, read string) {
 	}
 }
 
-// VHost makes a virtual host that goes with the run, with all permissions for guest.
+// VHost creates a virtual host with full permissions for guest. It is deleted after the run.
 func (s *S) VHost(what string) string {
 	name := what + s.suffix
 	s.prepare("/api/vhosts/"+name, nil)
@@ -112,13 +110,13 @@ func (s *S) VHost(what string) string {
 	return name
 }
 
-// Policy sets a policy for the queues or exchanges ("queues", "exchanges",
-// "all") whose name is exactly this, and takes it away after the run.
+// Policy sets a policy that matches exactly name, and removes it after the run. applyTo is "queues", "exchanges" or
+// "all".
 func (s *S) Policy(name, applyTo string, priority int, definition T) {
 	s.policy("policies", name, applyTo, priority, definition)
 }
 
-// OperatorPolicy does the same with an operator policy.
+// OperatorPolicy is like Policy but sets an operator policy.
 func (s *S) OperatorPolicy(name, applyTo string, priority int, definition T) {
 	s.policy("operator-policies", name, applyTo, priority, definition)
 }

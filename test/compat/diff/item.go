@@ -7,21 +7,20 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Item is one thing that a broker said: a method, with its content if it has one.
+// Item is a method received from the broker, with its content if it has any.
 type Item struct {
 	Method wire.Method
 	Raw    []byte // property flags and list, as on the wire
 	Body   []byte
 
-	frames    int    // of the body
-	header    []byte // a protocol header instead
+	frames    int    // number of body frames
+	header    []byte // a protocol header received instead of a method
 	heartbeat bool
-	end       bool  // the end of the socket
-	fault     error // it ended in something that is no frame
+	end       bool  // the socket was closed
+	fault     error // set if reading stopped at an invalid frame
 }
 
-// answer says whether it is the answer to a synchronous method, and not
-// something that comes when it comes.
+// answer reports whether the item is the response to a synchronous method.
 func (it Item) answer() bool {
 	switch it.Method.(type) {
 	case nil, *wire.BasicDeliver, *wire.BasicReturn, *wire.BasicAck, *wire.BasicNack, *wire.BasicCancel,
@@ -31,7 +30,7 @@ func (it Item) answer() bool {
 	return true
 }
 
-// Tag is the delivery tag of a delivery or get-ok, 0 of anything else.
+// Tag returns the delivery tag of a delivery or get-ok, and 0 otherwise.
 func (it Item) Tag() uint64 {
 	switch m := it.Method.(type) {
 	case *wire.BasicDeliver:
@@ -70,7 +69,7 @@ func (it Item) Properties() P {
 	return p
 }
 
-// Code is the reply code of a close, 0 of anything else.
+// Code returns the reply code of a close, and 0 otherwise.
 func (it Item) Code() uint16 {
 	switch m := it.Method.(type) {
 	case *wire.ChannelClose:
@@ -101,13 +100,13 @@ func (it Item) line(frames, counted bool) string {
 	return line
 }
 
-// parts puts frames together to items.
+// parts assembles frames into items.
 type parts struct {
-	open map[uint16]*Item // contents that are not whole
+	open map[uint16]*Item // incomplete messages, by channel
 	size map[uint16]uint64
 }
 
-// add takes a frame, and gives an item when it was the last of one.
+// add consumes a frame and returns the item that it completes, if any.
 func (p *parts) add(f wire.Frame) (Item, bool) {
 	if p.open == nil {
 		p.open, p.size = make(map[uint16]*Item), make(map[uint16]uint64)

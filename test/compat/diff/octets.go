@@ -40,13 +40,13 @@ var propertyNames = [...]string{
 	"expiration", "message_id", "timestamp", "type", "user_id", "app_id", "cluster_id",
 }
 
-// counters is the headers that tell how often a message was handed out.
+// counters lists the headers that count a message's deliveries.
 var counters = [...]string{"x-delivery-count", "x-acquired-count"}
 
-// rawProperties is property flags and list as text, with a space before each.
+// rawProperties formats encoded properties, each preceded by a space.
 func rawProperties(raw []byte) string { return propertiesText(raw, true) }
 
-// propertiesText leaves out the counters, unless they are asked for.
+// propertiesText formats encoded properties. It includes delivery count headers only if counted is set.
 func propertiesText(raw []byte, counted bool) string {
 	o := &octets{b: raw}
 	flags := o.u16()
@@ -77,7 +77,8 @@ func propertiesText(raw []byte, counted bool) string {
 	return b.String()
 }
 
-// headers is a table without the counters, "" when there was nothing else.
+// headers formats the headers table, omitting delivery counts unless counted is set. It returns "" if every header was
+// omitted.
 func (o *octets) headers(counted bool) string {
 	var all []string
 	hidden := 0

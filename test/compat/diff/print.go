@@ -18,7 +18,7 @@ import (
 // bodyShown is the longest body that the transcript shows.
 const bodyShown = 80
 
-// methodText is a method with those of its fields that are not zero.
+// methodText formats a method and its non-zero fields.
 func methodText(m wire.Method) string {
 	switch m := m.(type) {
 	case *wire.ChannelClose:
@@ -26,7 +26,7 @@ func methodText(m wire.Method) string {
 	case *wire.ConnectionClose:
 		return closeText(m.Name(), m.ReplyCode, m.ReplyText, m.ClassID, m.MethodID)
 	case *wire.ConnectionStart:
-		return fmt.Sprintf("%s %d-%d", m.Name(), m.VersionMajor, m.VersionMinor) // what it says of itself is each broker's own
+		return fmt.Sprintf("%s %d-%d", m.Name(), m.VersionMajor, m.VersionMinor) // server properties differ between brokers
 	case *wire.ConnectionStartOk:
 		return fmt.Sprintf("%s mechanism=%s response=%s", m.Name(), text(m.Mechanism), text(string(m.Response)))
 	}
@@ -47,8 +47,7 @@ func closeText(name string, code uint16, reply string, class, method uint16) str
 	return fmt.Sprintf("%s %d %s (%d,%d)", name, code, strconv.Quote(reply), class, method)
 }
 
-// fieldText is " name=value", " name" of a flag that is set; counts and names
-// are shown when they are zero, too.
+// fieldText formats a field as " name=value", or " name" for a set flag. Counts and names are shown even when zero.
 func fieldText(name string, v reflect.Value) string {
 	switch f := v.Interface().(type) {
 	case bool:
@@ -82,7 +81,7 @@ func kebab(name string) string {
 	return b.String()
 }
 
-// text is a string, quoted unless it is a plain word.
+// text quotes s unless it is a plain word.
 func text(s string) string {
 	plain := s != "" && !strings.ContainsFunc(s, func(r rune) bool {
 		return r > '~' || r < '!' || strings.ContainsRune(`"{}[]=,\`, r)
@@ -100,8 +99,7 @@ func bodyText(b []byte) string {
 	return fmt.Sprintf("%d bytes %08x", len(b), crc32.ChecksumIEEE(b))
 }
 
-// valueText is a table's value with the letter of its type; keys in order, as
-// the harness's client sends them.
+// valueText formats a table value with its type letter. Keys are sorted, as the test client sends them.
 func valueText(v any) string {
 	switch v := v.(type) {
 	case bool:
@@ -150,7 +148,7 @@ func valueText(v any) string {
 	return fmt.Sprintf("%T?", v)
 }
 
-// timeText says now instead of a time of these minutes.
+// timeText formats a timestamp, as "now" if it is within minutes of the current time.
 func timeText(seconds uint64) string {
 	if math.Abs(float64(time.Now().Unix())-float64(seconds)) < 600 {
 		return "now"

@@ -17,17 +17,16 @@ type Runner struct {
 	// Recordings, if set, stores RabbitMQ's transcripts, or replays them when RabbitMQ is nil.
 	Recordings *Recordings
 
-	run  string // makes names of this process unique
+	run  string // makes names unique to this process
 	runs atomic.Uint32
 }
 
-// NewRunner makes one. Its names are not those of any other's.
+// NewRunner returns a Runner whose object names do not collide with those of other Runners.
 func NewRunner(rabbit, warren *Broker) *Runner {
 	return &Runner{RabbitMQ: rabbit, Warren: warren, run: fmt.Sprintf("%04x", rand.IntN(1<<16))}
 }
 
-// Try runs a scenario with every kind of queue and says what is wrong, one
-// text for each kind that fails.
+// Try runs a scenario with each of its queue kinds and returns one message per failing kind.
 func (r *Runner) Try(ctx context.Context, sc *Scenario) []string {
 	var all sync.WaitGroup
 	references := make(map[Kind]*[]string)
@@ -41,7 +40,7 @@ func (r *Runner) Try(ctx context.Context, sc *Scenario) []string {
 		}
 	}
 	got := make([][]string, len(sc.kinds()))
-	all.Go(func() { // one kind after the other: runs of one scenario are not for load
+	all.Go(func() { // kinds run sequentially to limit the load
 		for i, k := range sc.kinds() {
 			got[i] = r.transcript(ctx, r.Warren, sc, k)
 		}
@@ -76,7 +75,7 @@ func (r *Runner) record(ctx context.Context, sc *Scenario, k Kind) []string {
 	return lines
 }
 
-// Show is the transcripts of one broker, where the other was not started.
+// Show returns the transcripts when only one of the brokers is running.
 func (r *Runner) Show(ctx context.Context, sc *Scenario) string {
 	b := r.RabbitMQ
 	if b == nil {
@@ -92,7 +91,7 @@ func (r *Runner) Show(ctx context.Context, sc *Scenario) string {
 	return strings.Join(all, "\n")
 }
 
-// judge compares Warren's transcript with what is expected; "" is well.
+// judge compares Warren's transcript with the expected one and returns "" if they match.
 func (sc *Scenario) judge(reference *[]string, got []string) string {
 	if last := got[len(got)-1]; strings.HasPrefix(last, stoppedMark) && !strings.Contains(sc.Want+sc.Delta, last) {
 		return sc.compared(reference, got) + "\n  the program has to come to its end on Warren"
@@ -119,7 +118,7 @@ func (sc *Scenario) compared(reference *[]string, got []string) string {
 	return why
 }
 
-// upgraded is RabbitMQ's transcript as the scenario's Upgrade has it.
+// upgraded applies the scenario's Upgrade function to RabbitMQ's transcript.
 func (sc *Scenario) upgraded(lines []string) []string {
 	if sc.Upgrade == nil {
 		return lines
@@ -133,7 +132,7 @@ func (sc *Scenario) upgraded(lines []string) []string {
 	return all
 }
 
-// transcript is one run on one broker.
+// transcript runs the scenario once on b and returns the recorded lines.
 func (r *Runner) transcript(ctx context.Context, b *Broker, sc *Scenario, k Kind) []string {
 	n := r.runs.Add(1)
 	limited, cancel := context.WithTimeout(ctx, sc.limit())
@@ -144,9 +143,9 @@ func (r *Runner) transcript(ctx context.Context, b *Broker, sc *Scenario, k Kind
 		suffix: fmt.Sprintf("-%s%04x", r.run, n&0xffff), seen: make(map[string]string),
 	}
 	s.play(sc.Run)
-	ending, cancel2 := context.WithTimeout(ctx, 30*time.Second) // an alarm that stayed on would stop all that follows
+	ending, cancel2 := context.WithTimeout(ctx, 30*time.Second) // an alarm left raised would block later scenarios
 	defer cancel2()
-	lines := s.lines // of the cleanup nothing is said
+	lines := s.lines // cleanup is not recorded
 	s.end(ending)
 	return lines
 }
@@ -156,7 +155,7 @@ func (s *S) play(program func(*S)) {
 	defer func() {
 		switch r := recover(); r.(type) {
 		case nil, stopped:
-		default: // a fault of the program must not end the other ones
+		default: // a panic in one scenario must not stop the others
 			s.Record("%s%v\n%s", stoppedMark, r, debug.Stack())
 		}
 	}()
@@ -166,8 +165,8 @@ func (s *S) play(program func(*S)) {
 	}
 }
 
-// Differences runs a scenario as it is, whatever it expects, and gives the lines in which the
-// brokers differ, by the kind of queue.
+// Differences runs a scenario, ignoring its expectations, and returns the lines that differ between the brokers, by
+// queue kind.
 func (r *Runner) Differences(ctx context.Context, sc *Scenario) map[Kind]string {
 	found := make(map[Kind]string)
 	references := make(map[Kind][]string)

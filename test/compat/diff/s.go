@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// P and T are what messages carry.
+// P and T are short names for message properties and field tables.
 type (
 	P = wire.Properties
 	T = wire.Table
@@ -33,19 +33,19 @@ type S struct {
 	away     bool // see Kind.away
 
 	lines    []string
-	seen     map[string]string // generated names and what the transcript calls them
+	seen     map[string]string // maps generated names to their placeholders in the transcript
 	conns    []*Conn
-	named    int // the connections that are in the transcript
+	named    int // number of connections in the transcript
 	names    []string
 	cleanups []func()
-	side     *Conn // of Put and the cleanup; not in the transcript
+	side     *Conn // unrecorded connection for Put and cleanup
 	sideCh   *Channel
 }
 
 // stoppedMark begins the last line of a run that ended early.
 const stoppedMark = "stopped: "
 
-// stopped is the panic by which a run ends early.
+// stopped is the panic value that ends a run early.
 type stopped struct{}
 
 // stop ends the run; the transcript says why.
@@ -63,8 +63,8 @@ func (s *S) Record(format string, args ...any) {
 	s.lines = append(s.lines, s.symbolic(line))
 }
 
-// Name is a name that no other run uses; the transcript shows what was asked
-// for. Queues and exchanges of such names are deleted after the run.
+// Name adds a suffix that makes a name unique to this run. The transcript omits the suffix. Queues and exchanges with
+// these names are deleted after the run.
 func (s *S) Name(what string) string {
 	name := what + s.suffix
 	s.names = append(s.names, name)
@@ -74,17 +74,16 @@ func (s *S) Name(what string) string {
 // Kind is the kind of queue of this run.
 func (s *S) Kind() Kind { return s.kind }
 
-// OnWarren says which broker this is: for preparations that differ, not for
-// what is observed.
+// OnWarren reports whether the broker is Warren. Use it only for setup, never to change the observations.
 func (s *S) OnWarren() bool { return s.broker.warren != nil }
 
-// Context ends with the run's time.
+// Context returns a context that is canceled when the run times out.
 func (s *S) Context() context.Context { return s.ctx }
 
-// Cleanup is called after the run, latest first. What it does is not recorded.
+// Cleanup registers f to be called after the run, in last-in, first-out order. Its operations are not recorded.
 func (s *S) Cleanup(f func()) { s.cleanups = append(s.cleanups, f) }
 
-// Pause lets time pass, for what only time brings: a TTL, a heartbeat.
+// Pause sleeps for d. Use it only for timed behavior, such as a TTL or a heartbeat.
 func (s *S) Pause(d time.Duration) {
 	select {
 	case <-time.After(d):
@@ -93,12 +92,11 @@ func (s *S) Pause(d time.Duration) {
 	}
 }
 
-// Eventually asks again until it is so. Of what is done in it, nothing is
-// recorded but that it came true.
+// Eventually polls until the condition holds. Only the outcome is recorded.
 func (s *S) Eventually(what string, so func() bool) {
 	mark := len(s.lines)
 	defer func() {
-		if r := recover(); r != nil { // of a try that was stopped only the reason stays
+		if r := recover(); r != nil { // if an attempt stops the run, keep only the reason
 			why := s.lines[len(s.lines)-1]
 			if s.ctx.Err() != nil {
 				why = s.symbolic(stoppedMark + "never so: " + what)
@@ -108,7 +106,7 @@ func (s *S) Eventually(what string, so func() bool) {
 		}
 	}()
 	for named := s.named; ; {
-		s.named = named // of all tries only the last one's connections count
+		s.named = named // count only the last attempt's connections
 		ok := so()
 		s.lines = s.lines[:mark]
 		if ok {
@@ -123,7 +121,7 @@ func (s *S) Eventually(what string, so func() bool) {
 	}
 }
 
-// Silently does something and records nothing of it; what it would have is returned.
+// Silently calls do and returns its transcript lines instead of recording them.
 func (s *S) Silently(do func()) []string {
 	mark := len(s.lines)
 	do()
@@ -156,7 +154,7 @@ func (s *S) PutWith(exchange, key string, p P, body string) {
 	s.Record("%s", line)
 }
 
-// aside is a confirming channel that the scenario does not see.
+// aside returns a channel in confirm mode that is hidden from the scenario.
 func (s *S) aside() *Channel {
 	if s.sideCh == nil {
 		s.side = s.dial("side", s.first+len(s.broker.Addrs)-1, newLogin(nil))
@@ -167,7 +165,7 @@ func (s *S) aside() *Channel {
 	return s.sideCh
 }
 
-// Gone waits until a queue is no more.
+// Gone waits until a queue no longer exists.
 func (s *S) Gone(queue string) {
 	s.Eventually(fmt.Sprintf("no queue %s", queue), func() bool {
 		ch := s.sideChannel()
@@ -180,8 +178,8 @@ func (s *S) Gone(queue string) {
 	})
 }
 
-// Queue waits until a queue has this many ready messages and consumers; -1 is
-// any. It asks aside, which an exclusive queue refuses: see Channel.Await.
+// Queue waits until a queue has the given numbers of ready messages and consumers. -1 matches any number. It polls on a
+// separate connection, so use Channel.Await for exclusive queues.
 func (s *S) Queue(queue string, messages, consumers int) {
 	s.Eventually(fmt.Sprintf("queue %s has %s ready, %s consumers", queue, count(messages), count(consumers)), func() bool {
 		ch := s.sideChannel()
@@ -202,19 +200,19 @@ func count(n int) string {
 	return fmt.Sprint(n)
 }
 
-// end closes everything and deletes what the run named.
+// end closes all connections and deletes the run's queues and exchanges.
 func (s *S) end(ctx context.Context) {
 	s.ctx = ctx
 	quietly := func(f func()) { s.guard(func() error { f(); return nil }) }
 	s.hangUp()
-	s.side, s.sideCh = nil, nil // a program may have closed them
+	s.side, s.sideCh = nil, nil // the scenario may have closed them
 	for i := len(s.cleanups) - 1; i >= 0; i-- {
 		quietly(s.cleanups[i])
 	}
 	if len(s.names) > 0 {
 		quietly(s.deleteNames)
 	}
-	s.hangUp() // cleanups connect, too
+	s.hangUp() // cleanup functions also open connections
 	for _, c := range s.conns {
 		<-c.read
 	}
@@ -226,8 +224,8 @@ func (s *S) hangUp() {
 	}
 }
 
-// deleteNames deletes the queues and exchanges that there may be. What was
-// exclusive is on its way out and may be refused.
+// deleteNames deletes any queue or exchange named with Name. This may fail for exclusive queues, which the broker is
+// already deleting.
 func (s *S) deleteNames() {
 	ch := s.aside()
 	for _, n := range s.names {
@@ -240,7 +238,7 @@ func (s *S) deleteNames() {
 	}
 }
 
-// guard is for what is not part of a program: a stop becomes an error.
+// guard calls do outside a scenario and converts a stop panic into an error.
 func (s *S) guard(do func() error) (err error) {
 	defer func() {
 		switch r := recover().(type) {
@@ -254,14 +252,14 @@ func (s *S) guard(do func() error) (err error) {
 	return do()
 }
 
-// generated is what brokers invent.
+// generated describes the formats of server-generated names.
 var generated = []struct{ prefix, chars string }{
 	{"amq.gen-", urlSafe}, {"amq.ctag-", urlSafe}, {"amq.rabbitmq.reply-to.", urlSafe + ".=+/"},
 }
 
 const urlSafe = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
 
-// symbolic replaces what differs from run to run.
+// symbolic replaces run-specific values with placeholders.
 func (s *S) symbolic(line string) string {
 	line = strings.ReplaceAll(line, s.suffix, "")
 	for _, g := range generated {
@@ -277,7 +275,7 @@ func (s *S) symbolic(line string) string {
 				n++
 			}
 			before, after := line[:i], rest[n:]
-			if strings.HasSuffix(before, `"`) && strings.HasPrefix(after, `"`) { // quoted for one broker's choice of characters
+			if strings.HasSuffix(before, `"`) && strings.HasPrefix(after, `"`) { // only one broker generates names that need quotes
 				before, after = before[:i-1], after[1:]
 			}
 			out.WriteString(before)
@@ -291,7 +289,7 @@ func (s *S) symbolic(line string) string {
 
 // symbol numbers generated names by their first appearance.
 func (s *S) symbol(prefix, tail string) string {
-	if len(tail) < 16 { // a client's own choice of a name that looks like one
+	if len(tail) < 16 { // a client-chosen name with the same prefix
 		return prefix + tail
 	}
 	if sym, ok := s.seen[prefix+tail]; ok {

@@ -7,25 +7,23 @@ import (
 	"time"
 )
 
-// Kind is what sort of queue Channel.Queue declares.
+// Kind is the kind of queue that Channel.Queue declares.
 type Kind string
 
-// The kinds. RabbitMQ always runs with a durable classic queue, which is what
-// Warren's queues of every kind have to behave like; only RealQuorum is
-// compared with RabbitMQ's own quorum queue.
+// Queue kinds. Each must behave like a durable classic queue on RabbitMQ, except RealQuorum, which is compared with
+// RabbitMQ's quorum queue.
 const (
 	Classic    Kind = "classic"     // durable: replicated on Warren
 	Quorum     Kind = "quorum"      // durable with x-queue-type=quorum
 	Transient  Kind = "transient"   // neither durable nor exclusive: in the memory of one node
-	Exclusive  Kind = "exclusive"   // of one connection alone
-	RealQuorum Kind = "real quorum" // as Quorum, beside a quorum queue of RabbitMQ
+	Exclusive  Kind = "exclusive"   // owned by one connection
+	RealQuorum Kind = "real quorum" // like Quorum, but compared with a RabbitMQ quorum queue
 )
 
-// Everywhere is the kinds that any connection may use.
+// Everywhere returns the non-exclusive queue kinds.
 func Everywhere() []Kind { return []Kind{Classic, Quorum, Transient} }
 
-// away says whether queues of the kind are led by another node of Warren's than that of the
-// client that declares them; those of the others are led by that one.
+// away reports whether the test places the queue's leader on a different node from the declaring client.
 func (k Kind) away() bool { return k == Quorum || k == RealQuorum || k == Transient }
 
 // reference is the kind that RabbitMQ runs with.
@@ -39,47 +37,46 @@ func (k Kind) reference() Kind {
 // Scenario is a short program of AMQP operations whose transcript must be the
 // same on RabbitMQ and on Warren.
 type Scenario struct {
-	// Name is the rows that it shows, a slash and a sentence:
-	// "E2/durable differs", "D9,G2/an alternate exchange satisfies mandatory".
+	// Name consists of the compatibility rows covered, a slash and a description: "E2/durable differs", "D9,G2/an
+	// alternate exchange satisfies mandatory".
 	Name string
 	Run  func(*S)
 
-	// Kinds is the kinds of queue that it runs with on Warren; none: Classic.
+	// Kinds lists the queue kinds to run with on Warren. The default is Classic.
 	Kinds []Kind
 
-	// Delta is the lines that differ, where they should: "- " before RabbitMQ
-	// 3.10's and "+ " before Warren's, in the order of a failure's output.
+	// Delta lists the expected differences, as a failure prints them: "- " marks RabbitMQ 3.10's lines and "+ " marks
+	// Warren's.
 	Delta string
-	// Want is Warren's whole transcript, for what RabbitMQ 3.10 does not have
-	// at all; it is not asked then.
+	// Want is Warren's complete transcript, for features that RabbitMQ 3.10 lacks. If it is set, the scenario does not
+	// run on RabbitMQ.
 	Want string
-	// Upgrade rewrites RabbitMQ 3.10's lines to what 4.x would say, where many
-	// scenarios would need the same Delta; a line that becomes "" goes.
+	// Upgrade rewrites a RabbitMQ 3.10 line to its 4.x form, or returns "" to drop it. Use it when many scenarios would
+	// need the same Delta.
 	Upgrade func(line string) string
 	// Source says where Delta, Want or Upgrade comes from: RabbitMQ 4.x's file
 	// and line, or a document.
 	Source string
-	// Differs is the row of the difference that a Delta or Want is an instance
-	// of: one that Warren makes on purpose, from 4.x as well.
+	// Differs names the compatibility row that documents Delta or Want as a deliberate difference from both 3.10 and
+	// 4.x.
 	Differs string
 
-	// Counters shows the headers that tell how often a message was handed out.
-	// They depend on the kind of queue, so they are hidden else.
+	// Counters records the delivery count headers. They are hidden by default because they depend on the queue kind.
 	Counters bool
 
-	Limit time.Duration // of one run; 0: 30 s, which only a loaded machine needs
-	Alone bool          // with no other scenario beside it: alarms, limits of a node
-	// Faults: nodes are killed in it. It runs on a cluster for such, and has a Want.
+	Limit time.Duration // timeout per run; the default of 30 s allows for a loaded machine
+	Alone bool          // do not run concurrently with other scenarios (alarms, node limits)
+	// Faults marks a scenario that kills nodes. It runs on a separate cluster and must set Want.
 	Faults bool
 }
 
-// Rows is the ids of the rows that it shows.
+// Rows returns the IDs of the compatibility rows that the scenario covers.
 func (sc *Scenario) Rows() []string {
 	rows, _, _ := strings.Cut(sc.Name, "/")
 	return strings.Split(rows, ",")
 }
 
-// Check finds what is wrong with the declaration.
+// Check validates the scenario's fields.
 func (sc *Scenario) Check() error {
 	rows, title, ok := strings.Cut(sc.Name, "/")
 	special := sc.Delta != "" || sc.Want != "" || sc.Upgrade != nil

@@ -13,20 +13,19 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// Secure connects with TLS, to the machine's own address on its network where it
-// has one: for the broker this client is not on the loopback.
+// Secure connects with TLS. It uses the machine's non-loopback address if there is one, so the broker treats the client
+// as remote.
 func Secure() Option {
 	return func(l *login) { l.tls = &tls.Config{}; l.tell("with TLS") }
 }
 
-// Greeting is how a client begins TLS.
+// Greeting holds a client's TLS handshake options.
 type Greeting struct {
-	Version     uint16 // of crypto/tls, this one alone; 0: the broker's choice
-	Certificate string // "client" or, of an authority that the broker does not know, "stranger"; "": none
+	Version     uint16 // the only TLS version to offer; 0 lets the broker choose
+	Certificate string // "client", "stranger" (signed by an untrusted CA) or "" for none
 }
 
-// Greet goes as far as the first octets of AMQP over TLS, and records the
-// version that was agreed on, or that the broker refused.
+// Greet connects with TLS and exchanges the first AMQP bytes. It records the negotiated TLS version or the refusal.
 func (s *S) Greet(g Greeting) {
 	cfg := &tls.Config{MinVersion: g.Version, MaxVersion: g.Version}
 	if g.Version == 0 {
@@ -41,7 +40,7 @@ func (s *S) Greet(g Greeting) {
 		if err != nil {
 			s.stop("%v", err)
 		}
-		// a server need not ask for a certificate of an authority that it does not know
+		// Send the certificate even if the server does not list its CA as acceptable.
 		cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 		what += ", certificate: " + g.Certificate
 	}
@@ -61,13 +60,13 @@ func (s *S) greet(cfg *tls.Config) (agreed string, err error) {
 	if _, err := io.WriteString(conn, wire.ProtocolHeader); err != nil {
 		return "", fmt.Errorf("send AMQP's header: %w", err)
 	}
-	if _, err := io.ReadFull(conn, make([]byte, 1)); err != nil { // TLS 1.3 tells of a certificate's refusal here
+	if _, err := io.ReadFull(conn, make([]byte, 1)); err != nil { // TLS 1.3 reports a rejected certificate on the first read
 		return "", fmt.Errorf("read connection.start: %w", err)
 	}
 	return tls.VersionName(conn.ConnectionState().Version), nil
 }
 
-// dialTLS opens a socket for TLS and trusts the broker's authority.
+// dialTLS opens a TLS connection that trusts the broker's CA.
 func (s *S) dialTLS(node int, cfg *tls.Config) (*tls.Conn, error) {
 	ca, err := os.ReadFile(s.broker.Certificates.file("ca"))
 	if err != nil {
@@ -84,8 +83,7 @@ func (s *S) dialTLS(node int, cfg *tls.Config) (*tls.Conn, error) {
 	return conn.(*tls.Conn), nil
 }
 
-// outside is a free address of this machine in its network, or of the loopback
-// where it is in none.
+// outside returns a free address on one of this machine's network interfaces, falling back to loopback.
 func outside() (string, error) {
 	free, err := ports.Address()
 	if err != nil {

@@ -10,8 +10,7 @@ import (
 	"github.com/warrenmq/warren/test/compat/scenarios"
 )
 
-// Whatever differs from the newest RabbitMQ has a reason: a difference that the documents name, or the source of a
-// still newer release.
+// Every difference from the latest RabbitMQ must be documented, or justified by the source of an even newer release.
 func TestKnownDifferencesHaveAReason(t *testing.T) {
 	b, err := os.ReadFile("known.txt")
 	if err != nil {
@@ -30,7 +29,7 @@ func TestKnownDifferencesHaveAReason(t *testing.T) {
 			continue
 		}
 		rows := append(all[i].Rows(), all[i].Differs)
-		if strings.Contains(lines, "x-stream-offset=") { // was read from a stream
+		if strings.Contains(lines, "x-stream-offset=") { // the message came from a stream
 			rows = append(rows, "N1")
 		}
 		if all[i].Source == "" && !slices.ContainsFunc(rows, func(row string) bool { return named[row] }) {

@@ -1,11 +1,10 @@
-// Command latest runs all scenarios on a newer RabbitMQ than Debian's, too, and compares
-// Warren's transcripts with its own: what differs must be in known.txt, to the line.
+// Command latest compares Warren with a newer RabbitMQ than Debian's on all scenarios.
+// The differences must match known.txt exactly.
 //
 //	make compat-latest
 //
-// Each difference there has a reason: one that the documents name, or an answer that a still newer
-// release has changed, as the scenario's Source says.
-// With -update the file is written anew, to be looked at again.
+// Each known difference is either documented, or follows an even newer release that the scenario's Source cites.
+// The -update flag regenerates the file. Review the changes before committing them.
 package main
 
 import (
@@ -27,7 +26,7 @@ import (
 
 const (
 	known   = "test/compat/latest/known.txt"
-	workers = 8 // scenarios at once: they wait more than they work
+	workers = 8 // concurrent scenarios; they are mostly idle
 )
 
 func main() {
@@ -68,12 +67,12 @@ func run(ctx context.Context, prefix string, update bool) (err error) {
 	return judge(found, sections(string(b)))
 }
 
-// differences is, by scenario and kinds of queue, the lines in which the brokers differ.
+// differences returns the lines that differ between the brokers, keyed by scenario and queue kinds.
 func differences(ctx context.Context, r *diff.Runner) map[string]string {
 	found := make(map[string]string)
 	var mu sync.Mutex
 	try := func(sc *diff.Scenario) {
-		kinds := make(map[string][]string) // that differ in the same lines
+		kinds := make(map[string][]string) // groups queue kinds with identical differences
 		for kind, lines := range r.Differences(ctx, sc) {
 			kinds[lines] = append(kinds[lines], string(kind))
 		}
@@ -96,7 +95,7 @@ func differences(ctx context.Context, r *diff.Runner) map[string]string {
 	var alone []*diff.Scenario
 	for _, sc := range scenarios.All() {
 		switch {
-		case sc.Faults: // RabbitMQ has but one node
+		case sc.Faults: // RabbitMQ has only one node
 		case sc.Alone:
 			alone = append(alone, &sc)
 		default:
@@ -113,7 +112,7 @@ func differences(ctx context.Context, r *diff.Runner) map[string]string {
 
 const mark = "## "
 
-// text is a section for each, in the order of their names.
+// text formats the differences as sections, sorted by name.
 func text(found map[string]string) string {
 	var b strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(found)) {
@@ -131,7 +130,7 @@ func sections(text string) map[string]string {
 	return all
 }
 
-// judge wants exactly the differences that are known.
+// judge returns an error unless found equals known.
 func judge(found, known map[string]string) error {
 	var wrong []string
 	for _, name := range slices.Sorted(maps.Keys(found)) {

@@ -170,5 +170,5 @@ func summary(out io.Writer, byRow map[string]coverage) {
 		len(scenarios.All()), counts[tested], counts[untested], counts[unsupported])
 }
 
-// cell keeps text within its cell of a Markdown table.
+// cell escapes s for a Markdown table cell.
 func cell(s string) string { return strings.ReplaceAll(s, "|", `\|`) }

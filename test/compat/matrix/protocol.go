@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/test/compat/scenarios"
 )
 
-// specification is what the methods are made of, in the code as here.
+// specification is the AMQP definition from which both the codec and this page are generated.
 const specification = "broker/wire/spec/amqp0-9-1.stripped.extended.xml"
 
 type spec struct {
@@ -44,7 +44,7 @@ type side struct {
 	Name string `xml:"name,attr"`
 }
 
-// arguments are the fields that mean something.
+// arguments lists the method's fields, except reserved ones.
 func (m *method) arguments() string {
 	var names []string
 	for _, f := range m.Fields {
@@ -119,7 +119,7 @@ func writeProtocol(out io.Writer) error {
 
 var cited = regexp.MustCompile(`\([A-Z]\d+(, [A-Z]\d+)*\)`)
 
-// linked makes links of the rows that a text cites, as in (H1, H2).
+// linked turns compatibility row citations such as (H1, H2) into links.
 func linked(text string) (string, error) {
 	anchors := make(map[string]string) // by row
 	for _, s := range scenarios.Sections() {

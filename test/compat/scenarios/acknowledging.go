@@ -8,12 +8,12 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// acknowledging is section H: ack, nack, reject and recover.
+// acknowledging covers compatibility section H: ack, nack, reject and recover.
 func acknowledging() []Scenario {
 	return slices.Concat(acks(), rejects(), recovers())
 }
 
-// acks is H17: basic.ack.
+// acks covers compatibility row H17: basic.ack.
 func acks() []Scenario {
 	return []Scenario{
 		{Name: "H17,A1/ack of an unknown delivery", Run: func(s *S) {
@@ -113,7 +113,7 @@ func acks() []Scenario {
 	}
 }
 
-// rejects is H18 and H19: basic.reject and basic.nack.
+// rejects covers compatibility rows H18 and H19: basic.reject and basic.nack.
 func rejects() []Scenario {
 	return []Scenario{
 		{Name: "H18/reject of an unknown delivery", Run: func(s *S) {
@@ -212,7 +212,7 @@ func rejects() []Scenario {
 	}
 }
 
-// recovers is H20: basic.recover.
+// recovers covers compatibility row H20: basic.recover.
 func recovers() []Scenario {
 	return []Scenario{
 		{Name: "H20/recover gives back and delivers again", Kinds: Everywhere(), Run: func(s *S) {

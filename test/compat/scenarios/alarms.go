@@ -8,10 +8,10 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// alarms are B18 and L1: connection.blocked. The broker is short while they
-// run, so they run alone.
+// alarms covers compatibility rows B18 and L1: connection.blocked. These scenarios raise resource alarms, so they run
+// alone.
 func alarms() []Scenario {
-	const limit = 2 * time.Minute // rabbitmqctl takes seconds, and ten of them on a busy machine
+	const limit = 2 * time.Minute // rabbitmqctl can take ten seconds on a busy machine
 	blocked := func(what ...Short) func(*S) {
 		return func(s *S) {
 			c := s.Connect()
@@ -57,7 +57,7 @@ func alarms() []Scenario {
 			end := s.Alarm(Memory)
 			ch.Do(&wire.QueueDeclare{Queue: s.Name("q"), Exclusive: true})
 			end()
-			ch.Do(&wire.QueueDeclare{Queue: s.Name("q"), Passive: true}) // a blocked or unblocked would have come before
+			ch.Do(&wire.QueueDeclare{Queue: s.Name("q"), Passive: true}) // any connection.blocked or unblocked would arrive first
 			c.Unasked()
 			c.Close()
 		}},
@@ -111,7 +111,7 @@ func alarms() []Scenario {
 			c2 < connection.unblocked
 			c2.1 < confirms 2:ack`,
 			Run: func(s *S) {
-				ch := s.Connect(Node(1)).Channel() // an exclusive queue is where its connection is
+				ch := s.Connect(Node(1)).Channel() // an exclusive queue lives on its connection's node
 				q := s.Name("q")
 				ch.Do(&wire.QueueDeclare{Queue: q, Exclusive: true})
 				ch.Confirm()
@@ -149,7 +149,7 @@ func alarms() []Scenario {
 			c2 < connection.unblocked
 			c2.1 < confirms 2:ack`,
 			Run: func(s *S) {
-				q := s.Connect(Node(1)).Channel().Queue("q", nil) // which leads it
+				q := s.Connect(Node(1)).Channel().Queue("q", nil) // node 1 becomes the leader
 				c := s.Connect(Node(2))
 				ch := c.Channel()
 				ch.Confirm()

@@ -1,7 +1,6 @@
-// Package scenarios is the table of what Warren's clients may rely on: short
-// programs of AMQP operations by the rows of the contract that they show, run
-// on RabbitMQ and on Warren by package test/compat/diff. A file holds the
-// scenarios of one section.
+// Package scenarios defines the behavior that Warren's clients can rely on, as short sequences of AMQP operations named
+// after the compatibility rows that they cover. Package test/compat/diff runs them on RabbitMQ and on Warren. Each file
+// holds the scenarios of one section.
 package scenarios
 
 import (
@@ -10,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/test/compat/diff"
 )
 
-// All is the table.
+// All returns every scenario.
 func All() []diff.Scenario {
 	return slices.Concat(
 		framing(),

@@ -13,28 +13,28 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// right is one kind of access to a thing: a queue (q), an exchange (x, y), a topic
-// exchange (t) or its routing key (k); or to what has a name of its own.
+// right is one permission on a resource: a queue (q), an exchange (x, y), a topic exchange (t), its routing key (k), or
+// a resource with a fixed name.
 type right struct{ access, on string }
 
 func (r right) String() string { return r.access + " " + r.on }
 
-// operation is what a client does, and the rights that it needs: in the order in which
-// RabbitMQ looks for them, as the first that lacks is told.
+// operation is a client action and the permissions that it needs. They are listed in the order that RabbitMQ checks
+// them, because the error names the first missing one.
 type operation struct {
 	rows, what string
-	needs      []right                     // that of a topic comes last
-	any        bool                        // one of the rights to the thing is enough
-	makes      string                      // what is not there before
-	free       string                      // why it needs no right
-	do         func(*Channel, things) Item // its answer is the last thing recorded
+	needs      []right                     // the topic permission comes last
+	any        bool                        // any one permission on the resource is enough
+	makes      string                      // the resource that the operation creates
+	free       string                      // why no permission is needed
+	do         func(*Channel, things) Item // the response must be the last item recorded
 }
 
-// things are the names in this run of what operations are about.
+// things maps resource placeholders to their names in this run.
 type things map[string]string
 
-// authorization is K11 as a matrix: every operation by a user with every combination of
-// rights to the things that it is about, and with no permissions at all.
+// authorization covers compatibility row K11. It tries every operation with every combination of permissions on its
+// resources, and with no permissions.
 func authorization() (list []Scenario) {
 	for _, op := range operations() {
 		list = append(list, Scenario{
@@ -114,8 +114,8 @@ func operations() []operation {
 	}
 }
 
-// rights are all that there are to the things that the operation is about. Of more than
-// two things only those that it needs: the others have been tried with each.
+// rights returns all permissions on the operation's resources. With more than two resources it returns only the
+// required ones, since simpler operations cover the rest.
 func (op *operation) rights() (all []right) {
 	var on []string
 	for _, r := range op.needs {
@@ -128,7 +128,7 @@ func (op *operation) rights() (all []right) {
 	}
 	for _, on := range on {
 		for _, access := range []string{"configure", "write", "read"} {
-			if on != "k" || access != "configure" { // which topics do not know
+			if on != "k" || access != "configure" { // topics have no configure permission
 				all = append(all, right{access, on})
 			}
 		}
@@ -136,8 +136,7 @@ func (op *operation) rights() (all []right) {
 	return all
 }
 
-// tryAll records one line for each combination of rights: what the user may, and what the
-// operation was answered.
+// tryAll records one line per combination of permissions, with the broker's response.
 func (op *operation) tryAll(s *S) {
 	guest, user, n := s.Connect().Channel(), "", newThings(s)
 	s.Silently(func() { user = s.User("u", "", "", "", "") })
@@ -174,7 +173,7 @@ func newThings(s *S) things {
 	return n
 }
 
-// try has a client do the operation, and says how it was answered and whether it was done.
+// try runs the operation and returns the response and whether it succeeded.
 func (op *operation) try(s *S, c *Conn, n things) (answer string, done bool) {
 	var ch *Channel
 	s.Silently(func() { ch = c.Channel() })
@@ -186,11 +185,11 @@ func (op *operation) try(s *S, c *Conn, n things) (answer string, done bool) {
 	return answer, done
 }
 
-// prepare makes what the operation is about, and takes away what it makes.
+// prepare declares the resources that the operation needs, and deletes the one that it creates.
 func (op *operation) prepare(guest *Channel, n things) {
 	for _, r := range op.needs {
 		switch {
-		case n[r.on] == "": // it is there, or none
+		case n[r.on] == "": // nothing to declare
 		case r.on == op.makes && r.on == "q":
 			guest.Do(&wire.QueueDelete{Queue: n["q"]})
 		case r.on == op.makes:
@@ -205,7 +204,7 @@ func (op *operation) prepare(guest *Channel, n things) {
 	}
 }
 
-// grant gives a user these rights and no others.
+// grant gives a user exactly these permissions.
 func grant(s *S, user string, rights []right, n things) {
 	names := map[string][]string{}
 	for _, r := range rights {
@@ -220,7 +219,7 @@ func grant(s *S, user string, rights []right, n things) {
 	s.Permit(user, "/", expression("configure"), expression("write"), expression("read"))
 }
 
-// grantTopic confines a user in the topic exchange to what rights say of its routing key.
+// grantTopic sets the user's topic permissions from the routing key entries in rights.
 func grantTopic(s *S, user string, rights []right, n things) {
 	allowed := T{"exchange": n["t"], "write": "", "read": ""}
 	for _, r := range rights {
@@ -231,7 +230,7 @@ func grantTopic(s *S, user string, rights []right, n things) {
 	s.Silently(func() { s.HTTP("PUT", "/api/topic-permissions/%2F/"+user, allowed) })
 }
 
-// upgrade makes 4.x's line of 3.10's.
+// upgrade rewrites a RabbitMQ 3.10 transcript line to its 4.x form.
 func (op *operation) upgrade(line string) string {
 	may, answer, tried := strings.Cut(line, ": ")
 	if !tried {
@@ -242,8 +241,8 @@ func (op *operation) upgrade(line string) string {
 	})
 }
 
-// upgraded makes 4.x's answer of 3.10's to who has some rights: it tells which one lacks, and refuses
-// a passive declare to who has none.
+// upgraded rewrites a RabbitMQ 3.10 response to its 4.x form. 4.x names the missing permission, and refuses a passive
+// declare from a user without any.
 func (op *operation) upgraded(answer string, has func(right) bool) string {
 	i := slices.IndexFunc(op.needs, func(r right) bool { return !has(r) })
 	if i < 0 {

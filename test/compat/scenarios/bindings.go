@@ -8,12 +8,12 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// bindings is section F: bindings of queues, purge and delete.
+// bindings covers compatibility section F: bindings of queues, purge and delete.
 func bindings() []Scenario {
 	return slices.Concat(queueBindings(), purgesAndDeletes(), deletedQueues())
 }
 
-// queueBindings is F1 to F4: queue.bind and unbind.
+// queueBindings covers compatibility rows F1 to F4: queue.bind and unbind.
 func queueBindings() []Scenario {
 	return []Scenario{
 		{Name: "F1/bind to an exchange that is not there", Run: func(s *S) {
@@ -75,7 +75,7 @@ func queueBindings() []Scenario {
 	}
 }
 
-// purgesAndDeletes is F5 and F6: purge and delete.
+// purgesAndDeletes covers compatibility rows F5 and F6: purge and delete.
 func purgesAndDeletes() []Scenario {
 	return []Scenario{
 		{Name: "F5/purge counts and drops what is ready", Kinds: Everywhere(), Run: func(s *S) {
@@ -162,7 +162,7 @@ func purgesAndDeletes() []Scenario {
 	}
 }
 
-// deletedQueues is F7 and F8: what goes with a queue.
+// deletedQueues covers compatibility rows F7 and F8: the effects of deleting a queue.
 func deletedQueues() []Scenario {
 	return []Scenario{
 		{Name: "F7,H12/consumers hear that their queue is deleted", Kinds: Everywhere(), Run: func(s *S) {
@@ -225,8 +225,8 @@ func deletedQueues() []Scenario {
 	}
 }
 
-// count records how many ready messages and consumers queues have now: for what
-// has been confirmed, or has surely not been routed.
+// count records the current ready message and consumer counts of the queues. Use it only after publishes are confirmed
+// or known to be unroutable.
 func count(ch *Channel, queues ...string) {
 	for _, q := range queues {
 		ch.Do(&wire.QueueDeclare{Queue: q, Passive: true})

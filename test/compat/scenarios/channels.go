@@ -9,7 +9,7 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// channels are section C: channels.
+// channels covers compatibility section C: channels.
 func channels() []Scenario {
 	return slices.Concat(channelStates(), channelFlow(), channelOrder())
 }
@@ -18,7 +18,7 @@ func channelStates() []Scenario {
 	return slices.Concat(openedChannels(), closedChannels())
 }
 
-// openedChannels is C1: channel.open.
+// openedChannels covers compatibility row C1: channel.open.
 func openedChannels() []Scenario {
 	return []Scenario{
 		{Name: "C1/a second open of a channel", Run: func(s *S) {
@@ -62,7 +62,7 @@ func openedChannels() []Scenario {
 	}
 }
 
-// closedChannels is C3 and C4: channel.close.
+// closedChannels covers compatibility rows C3 and C4: channel.close.
 func closedChannels() []Scenario {
 	return []Scenario{
 		{Name: "C3/close and open again", Kinds: Everywhere(), Run: func(s *S) {
@@ -74,7 +74,7 @@ func closedChannels() []Scenario {
 			ch.Close()
 			ch.Open()
 			ch.Confirm()
-			ch.Publish("", q, P{}, "b") // numbers begin anew
+			ch.Publish("", q, P{}, "b") // sequence numbers restart
 			ch.Confirms(1)
 			ch.Get(q)
 		}},
@@ -164,7 +164,7 @@ func channelFlow() []Scenario {
 					return
 				}
 				s.Put(q, "a")
-				ch.Await(q, 1, 1) // it may have been on its way, and goes back
+				ch.Await(q, 1, 1) // a delivery in flight is requeued
 				ch.Do(&wire.ChannelFlow{Active: true})
 				ch.Expect()
 			}},

@@ -9,12 +9,12 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// confirms is section I: confirms and transactions.
+// confirms covers compatibility section I: confirms and transactions.
 func confirms() []Scenario {
 	return slices.Concat(confirmed(), confirmedOtherwise(), channelModes(), transactions(), settledInTransactions())
 }
 
-// confirmed is I1 and I2: what is confirmed, and when.
+// confirmed covers compatibility rows I1 and I2: which messages are confirmed, and when.
 func confirmed() []Scenario {
 	return []Scenario{
 		{Name: "I1/confirm numbers from one", Kinds: Everywhere(), Run: func(s *S) {
@@ -95,7 +95,7 @@ func confirmed() []Scenario {
 	}
 }
 
-// confirmedOtherwise is I3, I4 and L2: nacks, deleted queues, publishers that do not wait.
+// confirmedOtherwise covers compatibility rows I3, I4 and L2: nacks, deleted queues, publishers that do not wait.
 func confirmedOtherwise() []Scenario {
 	return []Scenario{
 		{Name: "I3,E19/a full queue refuses with nack", Kinds: Everywhere(), Run: func(s *S) {
@@ -164,7 +164,7 @@ func confirmedOtherwise() []Scenario {
 	}
 }
 
-// channelModes is I5: confirms and transactions exclude each other.
+// channelModes covers compatibility row I5: confirms and transactions exclude each other.
 func channelModes() []Scenario {
 	return []Scenario{
 		{Name: "I5/confirm on a channel with transactions", Run: func(s *S) {
@@ -197,7 +197,7 @@ func channelModes() []Scenario {
 	}
 }
 
-// transactions is I6: publishing in transactions.
+// transactions covers compatibility row I6: publishing in transactions.
 func transactions() []Scenario {
 	return []Scenario{
 		{Name: "I6/commit without a transaction", Run: func(s *S) { s.Connect().Channel().Do(&wire.TxCommit{}) }},
@@ -276,7 +276,7 @@ func transactions() []Scenario {
 	}
 }
 
-// settledInTransactions is I7: acks in transactions.
+// settledInTransactions covers compatibility row I7: acks in transactions.
 func settledInTransactions() []Scenario {
 	return []Scenario{
 		{Name: "I7/acks come with the commit", Kinds: Everywhere(), Run: func(s *S) {

@@ -9,12 +9,12 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// consuming is section H: consumers, prefetch and get.
+// consuming covers compatibility section H: consumers, prefetch and get.
 func consuming() []Scenario {
 	return slices.Concat(consumers(), preferredConsumers(), cancels(), prefetches(), gets(), activeConsumers())
 }
 
-// consumers is H1 to H4: basic.consume.
+// consumers covers compatibility rows H1 to H4: basic.consume.
 func consumers() []Scenario {
 	return []Scenario{
 		{Name: "H1/consume and acknowledge", Kinds: Everywhere(), Run: func(s *S) {
@@ -90,7 +90,7 @@ func consumers() []Scenario {
 	}
 }
 
-// preferredConsumers is H5 and H6: exclusive consumers and priorities.
+// preferredConsumers covers compatibility rows H5 and H6: exclusive consumers and priorities.
 func preferredConsumers() []Scenario {
 	return []Scenario{
 		{Name: "H5,Q1/an exclusive consumer beside another", Kinds: Everywhere(), Run: func(s *S) {
@@ -133,7 +133,7 @@ func preferredConsumers() []Scenario {
 	}
 }
 
-// cancels is H12 and H13: cancels of both sides.
+// cancels covers compatibility rows H12 and H13: cancellation by the client and by the server.
 func cancels() []Scenario {
 	return []Scenario{
 		{Name: "H12/a cancelled consumer of a deleted queue may be named again", Run: func(s *S) {
@@ -173,7 +173,7 @@ func cancels() []Scenario {
 	}
 }
 
-// prefetches is H14 and H15: how much a consumer holds.
+// prefetches covers compatibility rows H14 and H15: prefetch limits.
 func prefetches() []Scenario {
 	return []Scenario{
 		{Name: "H14,A2/a prefetch in octets", Run: func(s *S) {
@@ -273,7 +273,7 @@ func prefetches() []Scenario {
 	}
 }
 
-// gets is H16: basic.get.
+// gets covers compatibility row H16: basic.get.
 func gets() []Scenario {
 	return []Scenario{
 		{Name: "H16/get", Kinds: Everywhere(), Run: func(s *S) {
@@ -307,7 +307,7 @@ func gets() []Scenario {
 	}
 }
 
-// activeConsumers is H21 and H22: who gets the next message.
+// activeConsumers covers compatibility rows H21 and H22: which consumer gets the next message.
 func activeConsumers() []Scenario {
 	return []Scenario{
 		{Name: "H21,E23/one consumer is active, the next follows", Kinds: Everywhere(), Run: func(s *S) {
@@ -375,7 +375,7 @@ func activeConsumers() []Scenario {
 			a.Consume(q, "a", nil)
 			b.Consume(q, "b", nil)
 			got := map[string]bool{}
-			for range 2 { // both have room for two
+			for range 2 { // each consumer can take two messages
 				s.Put(q, fmt.Sprint(len(got)+1), fmt.Sprint(len(got)+2))
 				s.Silently(func() {
 					for _, other := range []*Channel{a, b} {

@@ -9,7 +9,7 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// deadLetters is section J: dead-letter exchanges, x-death, and delivery limits.
+// deadLetters covers compatibility section J: dead-letter exchanges, x-death, and delivery limits.
 func deadLetters() []Scenario {
 	list := slices.Concat(deathsOfMessages(), cyclesOfDeaths(), targetsOfDeaths(), deathsByLimit())
 	for i := range list {
@@ -18,7 +18,7 @@ func deadLetters() []Scenario {
 	return slices.Concat(list, ownDeaths(), deliveryCounters(), delayedRetries())
 }
 
-// delayedRetries is J14: returned messages that wait before they are delivered again.
+// delayedRetries covers compatibility row J14: delayed redelivery of requeued messages.
 func delayedRetries() []Scenario {
 	const source = "rabbit_fifo.erl, should_delay/5 and calculate_ready_at/4 (4.3)"
 	arguments := T{"x-delayed-retry-type": "all", "x-delayed-retry-min": int32(300), "x-delayed-retry-max": int32(500)}
@@ -70,7 +70,7 @@ after 500ms: true`},
 	}
 }
 
-// deathsOfMessages is J4 to J6: what a dead letter tells.
+// deathsOfMessages covers compatibility rows J4 to J6: the headers of dead-lettered messages.
 func deathsOfMessages() []Scenario {
 	return []Scenario{
 		{Name: "J4,J5,J6,E20/a rejected message", Kinds: Everywhere(), Run: func(s *S) {
@@ -138,7 +138,7 @@ func deathsOfMessages() []Scenario {
 	}
 }
 
-// cyclesOfDeaths is J7 and J8: dead letters that come back, and those that go nowhere.
+// cyclesOfDeaths covers compatibility rows J7 and J8: dead-letter cycles and unroutable messages.
 func cyclesOfDeaths() []Scenario {
 	return []Scenario{
 		{Name: "J7/an expired message does not go round", Kinds: Everywhere(), Run: func(s *S) {
@@ -223,7 +223,7 @@ func cyclesOfDeaths() []Scenario {
 	}
 }
 
-// targetsOfDeaths is J9 and J10: where dead letters arrive.
+// targetsOfDeaths covers compatibility rows J9 and J10: dead-letter targets.
 func targetsOfDeaths() []Scenario {
 	return []Scenario{
 		{Name: "J9,Q8/dead letters of every reason arrive", Kinds: Everywhere(), Run: func(s *S) {
@@ -268,7 +268,7 @@ func targetsOfDeaths() []Scenario {
 	}
 }
 
-// deathsByLimit is J12: above the delivery limit.
+// deathsByLimit covers compatibility row J12: exceeding the delivery limit.
 func deathsByLimit() []Scenario {
 	return []Scenario{
 		{Name: "J9,J12,E30,Q8/above the delivery limit a message dies", Kinds: []Kind{RealQuorum}, Run: func(s *S) {
@@ -306,7 +306,7 @@ func deathsByLimit() []Scenario {
 	}
 }
 
-// ownDeaths is J9, J12 and J13 where RabbitMQ 3.10 is otherwise.
+// ownDeaths covers compatibility rows J9, J12 and J13: cases in which RabbitMQ 3.10 differs.
 func ownDeaths() []Scenario {
 	return []Scenario{
 		{Name: "J9,E21,E13,Q8/every kind of queue may be asked for at-least-once", Kinds: Everywhere(), Differs: "E13", Run: func(s *S) {
@@ -334,7 +334,7 @@ eventually queue q has 0 ready, 0 consumers`},
 				s.Put(q, "1")
 				ch.Await(q, 1, 0)
 				ch.Reject(ch.Get(q).Tag(), false)
-				s.Pause(300 * time.Millisecond) // the letter finds no route meanwhile
+				s.Pause(300 * time.Millisecond) // the dead-lettered message is unroutable during this pause
 				ch.Bind(dead, x, "", nil)
 			})
 			ch.Await(dead, 1, 0)
@@ -359,7 +359,7 @@ eventually queue q has 0 ready, 0 consumers`},
 				s.Silently(func() { it = ch.GetNoAck(full) })
 				bodies = append(bodies, string(it.Body))
 			}
-			slices.Sort(bodies[1:]) // one after the other, and not in the order of their deaths
+			slices.Sort(bodies[1:]) // they arrive one at a time, in any order
 			s.Record("%q", bodies)
 			s.Silently(func() { ch.Await(full, 0, 0) })
 		}, Want: `["in the way" "1" "2"]`},
@@ -463,7 +463,7 @@ eventually queue q has 0 ready, 0 consumers`},
 	}
 }
 
-// deliveryCounters is G13: how often a message was handed out.
+// deliveryCounters covers compatibility row G13: delivery count headers.
 func deliveryCounters() []Scenario {
 	return []Scenario{
 		{Name: "G13/counters of what was handed out before", Kinds: []Kind{Quorum}, Counters: true, Source: "rabbit_fifo.erl and mc_amqpl.erl (4.3): x-acquired-count counts all requeues, and x-delivery-count counts only failed deliveries", Run: func(s *S) {
@@ -508,7 +508,7 @@ c1.1 < basic.get-ok delivery-tag=3 redelivered exchange="" routing-key=q message
 	}
 }
 
-// grave makes a queue whose dead letters go to another.
+// grave declares a queue and its dead-letter queue.
 func grave(s *S, args T) (ch *Channel, dead, q string) {
 	ch = s.Connect().Channel()
 	dead = ch.Queue("dead", nil)

@@ -5,12 +5,11 @@ import (
 	"strings"
 )
 
-// deathsSource is where what upgradeDeaths does comes from.
+// deathsSource cites the RabbitMQ source that upgradeDeaths is based on.
 const deathsSource = "mc_amqpl.erl and mc.erl (v4.x): adds x-last-death-*, puts original-expiration first, orders the fields as in the Erlang record, and sorts the headers"
 
-// upgradeDeaths rewrites the headers of a dead-lettered message as RabbitMQ 3.10
-// prints them to those of 4.x: x-last-death-* beside the first, the fields of an
-// entry in one order, headers sorted by name.
+// upgradeDeaths rewrites dead-letter headers from RabbitMQ 3.10's form to 4.x's. It adds x-last-death-*, reorders the
+// fields of x-death entries and sorts the headers by name.
 func upgradeDeaths(line string) string {
 	before, rest, ok := strings.Cut(line, " headers={")
 	if !ok || !strings.Contains(rest, "x-death=[") {
@@ -54,7 +53,7 @@ func inOrder(entry []string) (sorted []string) {
 	return sorted
 }
 
-// fields splits what stands between brackets at its own commas.
+// fields splits the contents of a bracketed list at top-level commas.
 func fields(s string) (list []string) {
 	depth, from, quoted := 0, 0, false
 	for i := range len(s) {
@@ -77,7 +76,7 @@ func fields(s string) (list []string) {
 	return list
 }
 
-// closing is where the bracket ends that was opened before s.
+// closing returns the position of the bracket that closes one opened before s.
 func closing(s string, bracket byte) int {
 	depth, quoted := 0, false
 	for i := range len(s) {

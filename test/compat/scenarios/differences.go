@@ -8,8 +8,7 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// differences is section Q: where Warren differs on purpose, and what rests on
-// it: rows E5, E6, E13 and E15.
+// differences covers compatibility section Q: deliberate differences, and the dependent rows E5, E6, E13 and E15.
 func differences() []Scenario {
 	all := append(refusedOfQuorum(), flagsOfQuorum()...)
 	all = append(append(all, ownTypes()...), transientQueues("", asTold)...)
@@ -51,8 +50,8 @@ func asTold(s *S, ch *Channel, m wire.QueueDeclare) (queue string) {
 	return ch.Do(&m).Queue()
 }
 
-// transientQueues is Q2, of queues that are declared without a type, or as
-// quorum queues on Warren.
+// transientQueues covers compatibility row Q2: transient queues declared without a type or, on Warren, as quorum
+// queues.
 func transientQueues(typed string, declare func(*S, *Channel, wire.QueueDeclare) string) []Scenario {
 	return []Scenario{
 		{Name: "Q2,E6/a queue that is neither durable nor exclusive" + typed, Run: func(s *S) {
@@ -97,7 +96,7 @@ func transientQueues(typed string, declare func(*S, *Channel, wire.QueueDeclare)
 	}
 }
 
-// refusedOfQuorum is what RabbitMQ refuses a quorum queue, and Warren accepts.
+// refusedOfQuorum covers quorum queue options that RabbitMQ rejects and Warren accepts.
 func refusedOfQuorum() (list []Scenario) {
 	for _, c := range []struct {
 		rows, what, refused string
@@ -130,8 +129,7 @@ func refusedOfQuorum() (list []Scenario) {
 	}})
 }
 
-// asQuorum declares a queue that is a quorum queue by its name on Warren and
-// classic on RabbitMQ: all that follows has to be the same.
+// asQuorum declares a quorum queue on Warren and a classic queue on RabbitMQ. Both must then behave the same.
 func asQuorum(s *S, ch *Channel, m wire.QueueDeclare) (queue string) {
 	args := T{}
 	maps.Copy(args, m.Arguments)
@@ -146,7 +144,7 @@ func asQuorum(s *S, ch *Channel, m wire.QueueDeclare) (queue string) {
 	return it.Queue()
 }
 
-// flagsOfQuorum is Q1: what is accepted works as for a classic queue.
+// flagsOfQuorum covers compatibility row Q1: flags work on quorum queues as they do on classic queues.
 func flagsOfQuorum() []Scenario {
 	return []Scenario{
 		{Name: "Q1,E3,E5/an exclusive quorum queue is its connection's", Run: func(s *S) {
@@ -238,10 +236,10 @@ func flagsOfQuorum() []Scenario {
 	}
 }
 
-// defaultType is where a virtual host's type of queues is from.
+// defaultType cites the RabbitMQ source for a virtual host's default queue type.
 const defaultType = "rabbit_vhost.erl and rabbit_channel.erl, augment_declare_args/5 (main 5b09e55)"
 
-// ownTypes is E13, E15, E26, E27 and E33: types of queues and their arguments.
+// ownTypes covers compatibility rows E13, E15, E26, E27 and E33: types of queues and their arguments.
 func ownTypes() (list []Scenario) {
 	for _, c := range []struct {
 		rows, name string

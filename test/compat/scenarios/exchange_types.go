@@ -10,7 +10,7 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// exchangeTypes are what the types of section D route.
+// exchangeTypes covers compatibility section D: routing by each exchange type.
 func exchangeTypes() []Scenario {
 	list := []Scenario{
 		{Name: "D13/direct compares the whole key", Kinds: Everywhere(), Run: func(s *S) {
@@ -84,7 +84,7 @@ func exchangeTypes() []Scenario {
 	return append(list, delayedScenarios()...)
 }
 
-// routes binds one queue to each key and says which of them each published key reaches.
+// routes binds one queue per binding key and records which queues each routing key reaches.
 func routes(s *S, kind string, args T, bindings, keys []string) {
 	ch := s.Connect().Channel()
 	x := ch.Exchange("x", kind, args)
@@ -103,7 +103,7 @@ func routes(s *S, kind string, args T, bindings, keys []string) {
 	}
 }
 
-// headerScenarios try each x-match with each kind of binding argument (D15).
+// headerScenarios covers compatibility row D15: each x-match mode with each kind of binding argument.
 func headerScenarios() (list []Scenario) {
 	bindings := []struct {
 		what string
@@ -153,12 +153,12 @@ func headerScenarios() (list []Scenario) {
 	return list
 }
 
-// pluginTypes are the exchange types that RabbitMQ has in plugins of its own (D17 to D22).
+// pluginTypes covers compatibility rows D17 to D22: exchange types that RabbitMQ provides as plugins.
 func pluginTypes() []Scenario {
 	return slices.Concat(consistentHash(), randomAndHistory())
 }
 
-// consistentHash is D17: x-consistent-hash.
+// consistentHash covers compatibility row D17: x-consistent-hash.
 func consistentHash() []Scenario {
 	return []Scenario{
 		{Name: "D17/consistent hash spreads and loses nothing", Run: func(s *S) {
@@ -264,7 +264,7 @@ func consistentHash() []Scenario {
 	}
 }
 
-// randomAndHistory is D19 to D22: x-random, x-local-random, x-modulus-hash and x-recent-history.
+// randomAndHistory covers compatibility rows D19 to D22: x-random, x-local-random, x-modulus-hash and x-recent-history.
 func randomAndHistory() []Scenario {
 	return []Scenario{
 		{Name: "D19/random reaches one queue", Run: func(s *S) {
@@ -349,7 +349,7 @@ c1.1 < channel.close 406 "PRECONDITION_FAILED - Non empty binding 'key' key not 
 	}
 }
 
-// delayedScenarios are x-delayed-message (D18), which Debian's RabbitMQ does not have.
+// delayedScenarios covers compatibility row D18: x-delayed-message, which Debian's RabbitMQ lacks.
 func delayedScenarios() []Scenario {
 	const (
 		exchange = "rabbit_exchange_type_delayed_message.erl of rabbitmq-delayed-message-exchange"
@@ -443,7 +443,7 @@ func delayed(s *S) (ch *Channel, x, q string) {
 	return ch, x, q
 }
 
-// spread publishes twenty messages and says that every one came to one queue alone, and not all to the same.
+// spread publishes 20 messages and records that each reached exactly one queue, and that several queues were used.
 func spread(s *S, ch *Channel, x string, queues ...string) {
 	for i := range 20 {
 		s.PutWith(x, fmt.Sprint("key ", i), P{}, "hello")
@@ -454,7 +454,7 @@ func spread(s *S, ch *Channel, x string, queues ...string) {
 	}
 }
 
-// counts is how many ready messages queues have together.
+// counts returns the total number of ready messages in the queues.
 func counts(ch *Channel, queues ...string) (n int) {
 	for _, q := range queues {
 		if ok, is := ch.Do(&wire.QueueDeclare{Queue: q, Passive: true}).Method.(*wire.QueueDeclareOk); is {

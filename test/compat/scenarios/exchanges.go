@@ -10,7 +10,7 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// exchanges are section D but for what the types do: see exchangeTypes.
+// exchanges covers compatibility section D: exchanges. See exchangeTypes for routing.
 func exchanges() []Scenario {
 	return slices.Concat(
 		inequivalentExchanges(), declaredExchanges(), reservedExchanges(), exchangeFlags(), alternates(), deletedExchanges(),
@@ -18,7 +18,7 @@ func exchanges() []Scenario {
 	)
 }
 
-// declaredExchanges is D1 and D2: declares and their types.
+// declaredExchanges covers compatibility rows D1 and D2: declares and their types.
 func declaredExchanges() []Scenario {
 	return []Scenario{
 		{Name: "D1/a declare that equals the first", Run: func(s *S) {
@@ -61,7 +61,7 @@ func declaredExchanges() []Scenario {
 	}
 }
 
-// reservedExchanges is D3 to D5: the default exchange, reserved names, passive declares.
+// reservedExchanges covers compatibility rows D3 to D5: the default exchange, reserved names, passive declares.
 func reservedExchanges() []Scenario {
 	return []Scenario{
 		{Name: "D3/declare the default exchange", Run: func(s *S) {
@@ -122,7 +122,7 @@ func reservedExchanges() []Scenario {
 	}
 }
 
-// exchangeFlags is D6 to D8: internal, auto-delete and transient exchanges.
+// exchangeFlags covers compatibility rows D6 to D8: internal, auto-delete and transient exchanges.
 func exchangeFlags() []Scenario {
 	return []Scenario{
 		{Name: "D6/publish to an internal exchange", Run: func(s *S) {
@@ -191,7 +191,7 @@ func exchangeFlags() []Scenario {
 	}
 }
 
-// alternates is D9: alternate exchanges.
+// alternates covers compatibility row D9: alternate exchanges.
 func alternates() []Scenario {
 	return []Scenario{
 		{Name: "D9/what is unroutable goes to the alternate exchange", Kinds: Everywhere(), Run: func(s *S) {
@@ -293,7 +293,7 @@ func alternates() []Scenario {
 	}
 }
 
-// deletedExchanges is D10: exchange.delete.
+// deletedExchanges covers compatibility row D10: exchange.delete.
 func deletedExchanges() []Scenario {
 	return []Scenario{
 		{Name: "D10/delete", Run: func(s *S) {
@@ -343,7 +343,7 @@ func deletedExchanges() []Scenario {
 	}
 }
 
-// boundExchanges is D11: exchanges bound to exchanges.
+// boundExchanges covers compatibility row D11: exchanges bound to exchanges.
 func boundExchanges() []Scenario {
 	return []Scenario{
 		{Name: "D11/messages pass from exchange to exchange", Kinds: Everywhere(), Run: func(s *S) {
@@ -423,7 +423,7 @@ func boundExchanges() []Scenario {
 	}
 }
 
-// identicalBindings is D12 and D16: what one binding is, and the exchanges that are there.
+// identicalBindings covers compatibility rows D12 and D16: binding identity and predeclared exchanges.
 func identicalBindings() []Scenario {
 	return []Scenario{
 		{Name: "D12/bindings that differ in their arguments alone", Run: func(s *S) {
@@ -466,10 +466,10 @@ func identicalBindings() []Scenario {
 	}
 }
 
-// softTypeSource is where an exchange type that is refused closes the channel alone.
+// softTypeSource cites the RabbitMQ source that makes an invalid exchange type a channel error.
 const softTypeSource = "rabbit_exchange.erl check_type/1 (v4.x): precondition_failed"
 
-// softType makes 3.10's end of the connection by an exchange type an end of the channel.
+// softType rewrites 3.10's connection error for an invalid exchange type as a channel error.
 func softType(line string) string {
 	if strings.HasSuffix(line, "< socket closed") {
 		return ""
@@ -477,7 +477,7 @@ func softType(line string) string {
 	return strings.Replace(line, "c1 < connection.close 503 \"COMMAND_INVALID", "c1.1 < channel.close 406 \"PRECONDITION_FAILED", 1)
 }
 
-// inequivalentExchanges are redeclarations that differ in one thing (D1).
+// inequivalentExchanges covers compatibility row D1: redeclarations that differ in one property.
 func inequivalentExchanges() (list []Scenario) {
 	for _, c := range []struct {
 		what   string

@@ -10,12 +10,12 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// expiry is section J: times to live.
+// expiry covers compatibility section J: TTLs.
 func expiry() []Scenario {
 	return slices.Concat(expired(), expiredAtOnce(), expiredLetters())
 }
 
-// expired is J1: messages expire.
+// expired covers compatibility row J1: messages expire.
 func expired() []Scenario {
 	return []Scenario{
 		{Name: "J1,E16/messages of a queue expire", Kinds: Everywhere(), Run: func(s *S) {
@@ -81,7 +81,7 @@ c1.1 < basic.get-ok delivery-tag=1 exchange="" routing-key=q message-count=0 "st
 	}
 }
 
-// expiredAtOnce is J2 and J3: no time at all, and time that goes on.
+// expiredAtOnce covers compatibility rows J2 and J3: a TTL of zero, and TTLs that keep running.
 func expiredAtOnce() []Scenario {
 	return []Scenario{
 		{Name: "J2/a message of no time reaches a consumer that waits", Kinds: Everywhere(), Run: func(s *S) {
@@ -144,7 +144,7 @@ func expiredAtOnce() []Scenario {
 	}
 }
 
-// expiredLetters is J1 and J4: what expired messages leave.
+// expiredLetters covers compatibility rows J1 and J4: dead-lettering of expired messages.
 func expiredLetters() []Scenario {
 	return []Scenario{
 		{Name: "J4,J5,E16/messages of a queue's time to live are dead-lettered in their order", Kinds: Everywhere(), Upgrade: upgradeDeaths, Source: deathsSource, Run: func(s *S) {

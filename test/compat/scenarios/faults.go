@@ -8,11 +8,11 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// faultyArgs are what the nodes of the scenarios with faults are told: a refusal comes before a client stops waiting, and not
-// before a busy machine has elected a leader; some hundred kilobytes are much.
+// faultyArgs configures the nodes for fault scenarios. The publish timeout is shorter than the client's timeout, but
+// long enough for an election on a busy machine. The limit on unconfirmed bytes is low enough to reach.
 var faultyArgs = []string{"--publish-timeout", "8s", "--unconfirmed-bytes", "256KiB"}
 
-// faults are the rows that need nodes to end: D8, E11, E37, H23, L4, L6 and Q7.
+// faults covers compatibility rows D8, E11, E37, H23, L4, L6 and Q7: node failures.
 func faults() []Scenario {
 	const (
 		limit        = time.Minute
@@ -148,7 +148,7 @@ func faults() []Scenario {
 			again.Publish(stays, "", P{}, "a")
 			again.Confirms(1)
 			again.GetNoAck(q)
-			again.Do(&wire.ExchangeDeclare{Exchange: goes, Type: "direct"}) // what was there had another type
+			again.Do(&wire.ExchangeDeclare{Exchange: goes, Type: "direct"}) // the previous exchange had a different type
 			again.Publish(goes, "", P{}, "b")
 			again.Confirms(1)
 			again.GetNoAck(q)
@@ -228,7 +228,7 @@ func faults() []Scenario {
 			ch.Publish("", q, P{}, "a")
 			ch.Confirms(1)
 			s.Kill(2, 3)
-			s.Pause(3 * time.Second) // until the leader has given up
+			s.Pause(3 * time.Second) // until the leader has stepped down
 			ch.Publish("", q, P{}, "b")
 			ch.Publish("", q, P{}, "c")
 			ch.Confirms(2)

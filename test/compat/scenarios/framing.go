@@ -11,7 +11,7 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// framing are section A: the error model, frames, heartbeats.
+// framing covers compatibility section A: the error model, frames, heartbeats.
 func framing() []Scenario {
 	return slices.Concat(
 		softErrors(), hardErrors(), errorTexts(), afterChannelClose(), afterConnectionClose(), greetings(), handshakeLimits(),
@@ -19,7 +19,7 @@ func framing() []Scenario {
 	)
 }
 
-// softErrors is A1: errors that close a channel.
+// softErrors covers compatibility row A1: errors that close a channel.
 func softErrors() []Scenario {
 	return []Scenario{
 		{Name: "A1,A3/not found closes the channel, not the connection", Run: func(s *S) {
@@ -67,7 +67,7 @@ func softErrors() []Scenario {
 	}
 }
 
-// hardErrors is A2: errors that close the connection, of channels too.
+// hardErrors covers compatibility row A2: errors that close the connection, even when raised on a channel.
 func hardErrors() []Scenario {
 	return []Scenario{
 		{Name: "A2,G3/immediate is not implemented", Run: func(s *S) {
@@ -101,7 +101,7 @@ func hardErrors() []Scenario {
 	}
 }
 
-// errorTexts is A3 and A4: texts, and errors on channel 0.
+// errorTexts covers compatibility rows A3 and A4: texts, and errors on channel 0.
 func errorTexts() []Scenario {
 	return []Scenario{
 		{Name: "A3/a text is cut at 255 octets", Run: func(s *S) {
@@ -121,7 +121,6 @@ func errorTexts() []Scenario {
 			c.Channel().Do(&wire.ExchangeDeclare{Exchange: q, Type: "direct", Passive: true})
 		}},
 
-		// A4: channel 0.
 		{Name: "A4/a channel's method on channel 0", Run: func(s *S) {
 			c := s.Connect()
 			c.Do(&wire.QueueDeclare{Queue: s.Name("q")})
@@ -146,7 +145,7 @@ func errorTexts() []Scenario {
 	}
 }
 
-// afterChannelClose is A5: what becomes of a channel that the server closes.
+// afterChannelClose covers compatibility row A5: behavior after the server closes a channel.
 func afterChannelClose() []Scenario {
 	return []Scenario{
 		{Name: "A5/frames after channel.close are discarded until close-ok", Kinds: Everywhere(), Run: func(s *S) {
@@ -172,7 +171,7 @@ func afterChannelClose() []Scenario {
 			c := s.Connect(ManualClose())
 			ch := c.Channel()
 			ch.Do(&wire.QueueDeclare{Queue: s.Name("none"), Passive: true})
-			ch.Do(&wire.ChannelOpen{}) // RabbitMQ may take a close-ok that follows before it tells of this
+			ch.Do(&wire.ChannelOpen{}) // wait, or RabbitMQ may process a later close-ok before it responds
 			c.Send(&wire.ConnectionCloseOk{})
 			c.Next()
 		}},
@@ -189,13 +188,14 @@ func afterChannelClose() []Scenario {
 			ch.Do(&wire.TxSelect{})
 		}},
 		{Name: "A5/a close-ok that nobody asked for", Run: func(s *S) {
-			// Nothing follows it: RabbitMQ's reader would refuse that with 504, sometimes before the channel has spoken.
+			// Send nothing afterward. RabbitMQ's reader would reject it with 504, sometimes before the channel
+			// responds.
 			s.Connect().Channel().Do(&wire.ChannelCloseOk{})
 		}},
 	}
 }
 
-// afterConnectionClose is A6: what becomes of a connection that is closed.
+// afterConnectionClose covers compatibility row A6: behavior after connection.close.
 func afterConnectionClose() []Scenario {
 	return []Scenario{
 		{Name: "A6/the socket is closed after close-ok", Run: func(s *S) {
@@ -233,7 +233,7 @@ func afterConnectionClose() []Scenario {
 	}
 }
 
-// greetings is A7: protocol headers.
+// greetings covers compatibility row A7: protocol headers.
 func greetings() []Scenario {
 	return []Scenario{
 		{Name: "A7/AMQP 0 0 9 1", Run: greeting("AMQP\x00\x00\x09\x01")},
@@ -263,7 +263,7 @@ func greetings() []Scenario {
 	}
 }
 
-// handshakeLimits is A8: limits of the handshake.
+// handshakeLimits covers compatibility row A8: limits of the handshake.
 func handshakeLimits() []Scenario {
 	return []Scenario{
 		{Name: "A8/a frame above 8192 before tune", Differs: "A8", Delta: `
@@ -303,7 +303,7 @@ func handshakeLimits() []Scenario {
 	}
 }
 
-// malformedFrames is A9: frames that are malformed by themselves.
+// malformedFrames covers compatibility row A9: frames that are malformed by themselves.
 func malformedFrames() []Scenario {
 	return []Scenario{
 		{Name: "A9/a frame above frame_max", Run: func(s *S) {
@@ -361,7 +361,7 @@ func malformedFrames() []Scenario {
 	}
 }
 
-// malformedContents is A9: frames of a message that do not fit together, and those that do.
+// malformedContents covers compatibility row A9: valid and invalid sequences of content frames.
 func malformedContents() []Scenario {
 	return []Scenario{
 		{Name: "A9/a body where a header is due", Run: func(s *S) {
@@ -446,7 +446,7 @@ func malformedContents() []Scenario {
 	}
 }
 
-// tableTypes is A13: types of field tables.
+// tableTypes covers compatibility row A13: types of field tables.
 func tableTypes() []Scenario {
 	return []Scenario{
 		{Name: "A13,G5/headers of every type arrive as they were sent", Kinds: Everywhere(), Run: func(s *S) {
@@ -505,7 +505,7 @@ func tableTypes() []Scenario {
 	}
 }
 
-// undecodable is A10: methods that cannot be taken.
+// undecodable covers compatibility row A10: methods that cannot be decoded.
 func undecodable() []Scenario {
 	return []Scenario{
 		{Name: "A10/half a method", Run: func(s *S) {
@@ -560,21 +560,21 @@ func undecodable() []Scenario {
 	}
 }
 
-// everyType is the entries of a table with a value of each type of the dialect.
+// everyType holds encoded table entries, one for each field type that RabbitMQ supports.
 const everyType = "\x01tt\x01" + "\x01bb\xfb" + "\x01BB\xfb" + "\x01ss\xff\x00" + "\x01uu\xff\x00" +
 	"\x01II\xff\x00\x00\x00" + "\x01ii\xff\x00\x00\x00" + "\x01ll\xff\x00\x00\x00\x00\x00\x00\x00" +
 	"\x01ff\x3f\x00\x00\x00" + "\x01dd\x3f\xe0\x00\x00\x00\x00\x00\x00" + "\x01DD\x02\x00\x00\x01\x3a" +
 	"\x01TT\x00\x00\x00\x00\x3b\x9a\xca\x00" + "\x01SS\x00\x00\x00\x03abc" + "\x01xx\x00\x00\x00\x02\x00\xff" + "\x01VV" +
 	"\x01AA\x00\x00\x00\x0aI\x00\x00\x00\x01t\x00VVV" + "\x01FF\x00\x00\x00\x0c\x01kS\x00\x00\x00\x01v\x01nt\x01"
 
-// headersOf is property flags and list with these entries as headers.
+// headersOf encodes message properties with these entries as headers.
 func headersOf(entries string) []byte {
 	b := binary.BigEndian.AppendUint16(nil, uint16(wire.HasHeaders))
 	b = binary.BigEndian.AppendUint32(b, uint32(len(entries)))
 	return append(b, entries...)
 }
 
-// greeting sends a protocol header and looks at the answer.
+// greeting sends a protocol header and records the response.
 func greeting(header string) func(*S) {
 	return func(s *S) {
 		c := s.Dial()

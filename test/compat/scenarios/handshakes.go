@@ -13,19 +13,19 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// handshakes are section B: connections.
+// handshakes covers compatibility section B: connections.
 func handshakes() []Scenario {
 	return slices.Concat(starts(), logins(), tunes(), opens(), ends())
 }
 
-// begin goes as far as connection.start.
+// begin runs the handshake up to connection.start.
 func begin(s *S, options ...Option) (*Conn, Item) {
 	c := s.Dial(options...)
 	c.Bytes("header", []byte(wire.ProtocolHeader))
 	return c, c.Expect()
 }
 
-// properties is what the server says of itself.
+// serverProperties returns the server properties from connection.start.
 func serverProperties(it Item) T {
 	start, ok := it.Method.(*wire.ConnectionStart)
 	if !ok {
@@ -116,8 +116,7 @@ func starts() []Scenario {
 	}
 }
 
-// connectionOf is the broker's name of a client's connection, "" while it is
-// not listed.
+// connectionOf returns the broker's name for a client's connection, or "" if it is not listed yet.
 func connectionOf(s *S, clientName string) string {
 	var found string
 	s.Silently(func() {
@@ -143,7 +142,7 @@ func amqplain(fields T) []byte {
 }
 
 func logins() []Scenario {
-	const slow = 12 * time.Second // brokers let a refused client wait
+	const slow = 12 * time.Second // brokers delay the response to a failed login
 	with := func(options ...Option) func(*S) {
 		return func(s *S) {
 			c := s.Connect(options...)
@@ -197,7 +196,7 @@ func tunes() []Scenario {
 	return slices.Concat(negotiated(), frameSizes(), heartbeats(), channelNumbers())
 }
 
-// negotiated is B14: what is negotiated.
+// negotiated covers compatibility row B14: connection tuning.
 func negotiated() []Scenario {
 	tuned := func(channelMax uint16, frameMax uint32, heartbeat uint16) func(*S) {
 		return func(s *S) {
@@ -229,7 +228,7 @@ func negotiated() []Scenario {
 	}
 }
 
-// frameSizes is A12: bodies split by frame_max.
+// frameSizes covers compatibility row A12: bodies split by frame_max.
 func frameSizes() []Scenario {
 	return []Scenario{
 		{Name: "A12,Q10/a body in frames of frame_max", Kinds: Everywhere(), Run: func(s *S) {
@@ -265,7 +264,7 @@ func frameSizes() []Scenario {
 	}
 }
 
-// heartbeats is A11: heartbeats.
+// heartbeats covers compatibility row A11: heartbeats.
 func heartbeats() []Scenario {
 	return []Scenario{
 		{Name: "A11/heartbeats come at half the client's interval", Run: func(s *S) {
@@ -297,7 +296,7 @@ func heartbeats() []Scenario {
 	}
 }
 
-// channelNumbers is B17: numbers of channels.
+// channelNumbers covers compatibility row B17: channel numbers.
 func channelNumbers() []Scenario {
 	return []Scenario{
 		{Name: "B17/channels up to channel_max", Run: func(s *S) {
@@ -478,7 +477,7 @@ func ends() []Scenario {
 			ch := c.Channel()
 			q := ch.Queue("q", nil)
 			ch.Publish("", q, P{}, "whole")
-			s.Queue(q, 1, 0) // a cut takes with it what was not read
+			s.Queue(q, 1, 0) // cutting the socket would discard unread data
 			ch.Send(&wire.BasicPublish{RoutingKey: q})
 			ch.Header(10, P{})
 			ch.Body("half")

@@ -10,12 +10,12 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// lengths is section J: limits of length, and what happens at them.
+// lengths covers compatibility section J: queue length limits and overflow behavior.
 func lengths() []Scenario {
 	return slices.Concat(dropHead(), rejectPublish())
 }
 
-// dropHead is J10: the head goes.
+// dropHead covers compatibility row J10: drop-head overflow.
 func dropHead() []Scenario {
 	return []Scenario{
 		{Name: "J10,E18,E19/the head is dropped", Kinds: Everywhere(), Run: func(s *S) {
@@ -98,7 +98,7 @@ func dropHead() []Scenario {
 	}
 }
 
-// rejectPublish is E19: new messages are refused.
+// rejectPublish covers compatibility row E19: new messages are refused.
 func rejectPublish() []Scenario {
 	return []Scenario{
 		{Name: "E19,I3/reject-publish keeps what is there", Kinds: Everywhere(), Run: func(s *S) {

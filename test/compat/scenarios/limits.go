@@ -11,12 +11,12 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// limits is K6 to K8, E36, L3 and H11: what is bounded, in number and in time.
+// limits covers compatibility rows K6 to K8, E36, L3 and H11: resource limits and timeouts.
 func limits() []Scenario {
 	return slices.Concat(consumerTimeouts(), limitsOfVHosts(), limitsOfUsers(), vhostsThatGo())
 }
 
-// limitsOfVHosts is K7: limits of virtual hosts.
+// limitsOfVHosts covers compatibility row K7: limits of virtual hosts.
 func limitsOfVHosts() []Scenario {
 	return []Scenario{
 		{Name: "K7,E36,L3/a limit of queues is raised", Kinds: Everywhere(), Run: func(s *S) {
@@ -90,8 +90,8 @@ func limitsOfVHosts() []Scenario {
 	}
 }
 
-// oneAtATime shows a limit of one connection. RabbitMQ counts a connection a while after its open-ok, so
-// others may come in meanwhile: they go with the first.
+// oneAtATime tests a limit of one connection. RabbitMQ counts a connection shortly after open-ok, so extra connections
+// may get in. They are closed along with the first.
 func oneAtATime(s *S, connect func() *Conn) {
 	first := connect()
 	var early []*Conn
@@ -112,7 +112,7 @@ func oneAtATime(s *S, connect func() *Conn) {
 	s.Eventually("another may", func() bool { return !connect().Over() })
 }
 
-// limitsOfUsers is K8: limits of users.
+// limitsOfUsers covers compatibility row K8: limits of users.
 func limitsOfUsers() []Scenario {
 	return []Scenario{
 		{Name: "K8,B16/a user's connections", Run: func(s *S) {
@@ -149,7 +149,7 @@ func limitsOfUsers() []Scenario {
 	}
 }
 
-// vhostsThatGo is K6: virtual hosts that come and go.
+// vhostsThatGo covers compatibility row K6: creating and deleting virtual hosts.
 func vhostsThatGo() []Scenario {
 	return []Scenario{
 		{Name: "K6,B15/a virtual host comes and goes", Upgrade: func(line string) string {
@@ -198,10 +198,10 @@ func vhostsThatGo() []Scenario {
 	}
 }
 
-// timeoutSource is where consumer timeouts of 4.3 are.
+// timeoutSource cites the source of RabbitMQ 4.3's consumer timeouts.
 const timeoutSource = "rabbit_channel.erl, handle_consumer_timed_out/5, and rabbit_fifo.erl (main 5b09e55)"
 
-// consumerTimeouts is H7, H11 and E31. RabbitMQ 3.10 looks once in a minute.
+// consumerTimeouts covers compatibility rows H7, H11 and E31. RabbitMQ 3.10 checks for timeouts once a minute.
 func consumerTimeouts() []Scenario {
 	return []Scenario{
 		{Name: "H11,H7/a consumer that is too slow is cancelled, and its message goes back", Kinds: Everywhere(), Differs: "H11", Source: timeoutSource, Want: `

@@ -11,7 +11,7 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// permissions is K10 to K14: who may do what, and what those hear who may not.
+// permissions covers compatibility rows K10 to K14: permissions and access errors.
 func permissions() []Scenario {
 	all := slices.Concat(passiveDeclares(), topicPermissions(), aboutUsers())
 	for i := range all {
@@ -26,12 +26,12 @@ func permissions() []Scenario {
 	return all
 }
 
-// aboutUsers is what users may do and are.
+// aboutUsers covers users and their permissions.
 func aboutUsers() []Scenario {
 	return slices.Concat(permissionsOfUsers(), neededPermissions(), changedUsers())
 }
 
-// permissionsOfUsers is K10: what users may do.
+// permissionsOfUsers covers compatibility row K10: user permissions.
 func permissionsOfUsers() []Scenario {
 	return []Scenario{
 		{Name: "K10/an expression is found anywhere in a name", Run: func(s *S) {
@@ -128,7 +128,7 @@ func permissionsOfUsers() []Scenario {
 	}
 }
 
-// neededPermissions is K11: what an operation needs beside.
+// neededPermissions covers compatibility row K11: additional permissions that some operations need.
 func neededPermissions() []Scenario {
 	return []Scenario{
 		{Name: "K11,E20/a queue that is there needs no more for its dead-letter exchange", Run: func(s *S) {
@@ -161,7 +161,7 @@ func neededPermissions() []Scenario {
 	}
 }
 
-// changedUsers is K13 to K15: users that change.
+// changedUsers covers compatibility rows K13 to K15: changes to users.
 func changedUsers() []Scenario {
 	return []Scenario{
 		{Name: "K14/permission to publish is revoked", Run: func(s *S) {
@@ -222,7 +222,7 @@ func changedUsers() []Scenario {
 		}},
 		{Name: "K15/a hash of SHA-256", Run: func(s *S) {
 			u := s.User("u", "", ".*", ".*", ".*")
-			// Of "test12" with the salt 908DC60A, from RabbitMQ's documentation.
+			// This is the hash of "test12" with the salt 908DC60A, from RabbitMQ's documentation.
 			s.HTTP("PUT", "/api/users/"+u, T{"password_hash": "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR", "tags": ""})
 			s.Connect(As(u, "test12"))
 			s.Connect(As(u, "secret"))
@@ -238,7 +238,7 @@ func changedUsers() []Scenario {
 		{Name: "B20,K10/a user that is deleted", Run: func(s *S) {
 			u, name := s.User("u", "", ".*", ".*", ".*"), s.Name("client")
 			c := s.Connect(As(u, "secret"), Property("connection_name", name))
-			s.Eventually("it is listed", func() bool { return connectionOf(s, name) != "" }) // RabbitMQ closes those that it has tracked
+			s.Eventually("it is listed", func() bool { return connectionOf(s, name) != "" }) // RabbitMQ closes only connections that it already tracks
 			s.HTTP("DELETE", "/api/users/"+u, nil)
 			c.Within(8 * time.Second)
 			s.Connect(As(u, "secret"))
@@ -246,11 +246,11 @@ func changedUsers() []Scenario {
 	}
 }
 
-// accessSource is where accesses gets its words from.
+// accessSource cites the RabbitMQ source for the error texts in accesses.
 const accessSource = "rabbit_access_control.erl, check_resource_access/4 and check_topic_access/4 (main 5b09e55)"
 
-// accesses puts the permission that lacks before "access to", as 4.x does: that of the
-// method, or of a binding that to its queue or its exchange.
+// accesses inserts the name of the missing permission before "access to", as 4.x does. The permission depends on the
+// method and, for a binding, on whether the queue or the exchange was denied.
 func accesses(line string) string {
 	before, after, ok := strings.Cut(line, "ACCESS_REFUSED - access to ")
 	if !ok {
@@ -269,18 +269,17 @@ func accesses(line string) string {
 	return before + "ACCESS_REFUSED - " + access + " access to " + after
 }
 
-// status makes a request whose answer, if it is an error, is told in each
-// broker's own words.
+// status sends a request and records only its status, because the brokers' error texts differ.
 func status(s *S, method, path string, body any) {
 	var r Reply
 	s.Silently(func() { r = s.HTTP(method, path, body) })
 	s.Record("%s %s -> %d", method, path, r.Status)
 }
 
-// anyPermission is where the passive declares of 4.x are.
+// anyPermission cites the source of 4.x's permission check for passive declares.
 const anyPermission = "rabbit_channel.erl, check_any_resource_access_permitted/3 (main 5b09e55)"
 
-// passiveDeclares are D5 and E10: any permission is enough.
+// passiveDeclares covers compatibility rows D5 and E10: any permission is enough.
 func passiveDeclares() (list []Scenario) {
 	for _, c := range []struct{ what, configure, write, read string }{
 		{"configure", ".*", "", ""}, {"write", "", ".*", ""}, {"read", "", "", ".*"}, {"no", "", "", ""},
@@ -310,7 +309,7 @@ func passiveDeclares() (list []Scenario) {
 	return list
 }
 
-// topicPermissions is K12.
+// topicPermissions covers compatibility row K12.
 func topicPermissions() []Scenario {
 	permit := func(s *S, user, exchange, write, read string) {
 		s.HTTP("PUT", "/api/topic-permissions/%2F/"+user, T{"exchange": exchange, "write": write, "read": read})

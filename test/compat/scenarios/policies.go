@@ -11,12 +11,12 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// policies is K1 to K5.
+// policies covers compatibility rows K1 to K5.
 func policies() []Scenario {
 	return slices.Concat(livePolicies(), operatorPolicies(), policiesAndArguments(), refusedPolicies(), appliedPolicies(), toldPolicies())
 }
 
-// appliedPolicies is K1: which policy applies.
+// appliedPolicies covers compatibility row K1: which policy applies.
 func appliedPolicies() []Scenario {
 	return []Scenario{
 		{Name: "K1/the highest priority applies alone", Kinds: Everywhere(), Run: func(s *S) {
@@ -96,7 +96,7 @@ func appliedPolicies() []Scenario {
 	}
 }
 
-// toldPolicies is K1: what is told of policies.
+// toldPolicies covers compatibility row K1: how the management API reports policies.
 func toldPolicies() []Scenario {
 	return []Scenario{
 		{Name: "K1/what is told of a queue's policies", Run: func(s *S) {
@@ -179,24 +179,24 @@ func toldPolicies() []Scenario {
 	}
 }
 
-// told records what the management API says of a queue's policies.
+// told records a queue's policies as the management API reports them.
 func told(s *S, queue string) {
 	r := s.HTTP("GET", "/api/queues/%2F/"+queue, nil)
 	effective := r.Field("effective_policy_definition")
 	if m, ok := effective.(map[string]any); effective == nil || (ok && len(m) == 0) {
 		effective = "none"
 	} else if list, ok := effective.([]any); ok && len(list) == 0 {
-		effective = "none" // as RabbitMQ writes an object without fields
+		effective = "none" // normalize RabbitMQ's encoding of an empty object
 	}
 	s.Record("policy %v, operator policy %v, effective %v", r.Field("policy"), r.Field("operator_policy"), effective)
 }
 
-// livePolicies is K4 and K5: what a policy does to a queue that is there.
+// livePolicies covers compatibility rows K4 and K5: applying a policy to an existing queue.
 func livePolicies() []Scenario {
 	return slices.Concat(livePolicyOfMessages(), livePolicyOfQueues(), changedPolicies())
 }
 
-// livePolicyOfMessages is K4 and K5: times and lengths that a policy brings.
+// livePolicyOfMessages covers compatibility rows K4 and K5: TTLs and length limits set by policy.
 func livePolicyOfMessages() []Scenario {
 	return []Scenario{
 		{Name: "K5,K4/message-ttl of messages that come", Kinds: Everywhere(), Run: func(s *S) {
@@ -245,7 +245,7 @@ func livePolicyOfMessages() []Scenario {
 			ch := s.Connect().Channel()
 			q := ch.Queue("q", nil)
 			s.Policy(q, "queues", 0, T{"expires": 300})
-			s.Pause(900 * time.Millisecond) // asking renews it
+			s.Pause(900 * time.Millisecond) // polling would reset the queue's expiry
 			s.Gone(q)
 		}},
 		{Name: "K5,K4/expires does not take a queue with a consumer", Kinds: Everywhere(), Run: func(s *S) {
@@ -259,7 +259,7 @@ func livePolicyOfMessages() []Scenario {
 	}
 }
 
-// livePolicyOfQueues is K4 and K5: what else a policy brings.
+// livePolicyOfQueues covers compatibility rows K4 and K5: the remaining policy keys.
 func livePolicyOfQueues() []Scenario {
 	return []Scenario{
 		{Name: "K5,K4/dead-letter-exchange and dead-letter-routing-key", Kinds: Everywhere(), Upgrade: upgradeDeaths, Source: deathsSource, Run: func(s *S) {
@@ -334,7 +334,7 @@ func livePolicyOfQueues() []Scenario {
 	}
 }
 
-// changedPolicies is K5: policies that change and go.
+// changedPolicies covers compatibility row K5: changing and deleting policies.
 func changedPolicies() []Scenario {
 	return []Scenario{
 		{Name: "K5/a policy that is changed", Kinds: Everywhere(), Run: func(s *S) {
@@ -414,27 +414,26 @@ func changedPolicies() []Scenario {
 	}
 }
 
-// hasPolicy waits until every node says of a queue that it has a "policy" or an
-// "operator_policy", or none. RabbitMQ's queues tell what they go by themselves,
-// some seconds later: before it is waited for that one is gone, it has to be there.
+// hasPolicy waits until every node reports the queue's "policy" or "operator_policy" field as set or unset. RabbitMQ's
+// report lags by seconds, so wait for a policy to appear before waiting for its removal.
 func hasPolicy(s *S, queue, field string, has bool) {
 	s.Agreed("/api/queues/%2F/"+queue, fmt.Sprintf("%s of %s: %v", field, queue, has),
 		func(r Reply) bool { return (r.Field(field) != nil) == has })
 }
 
-// applied waits until a queue goes by a policy.
+// applied waits until a policy applies to the queue.
 func applied(s *S, queue string) {
 	s.Silently(func() { hasPolicy(s, queue, "policy", true) })
 }
 
-// policiesAndArguments is K3.
+// policiesAndArguments covers compatibility row K3.
 func policiesAndArguments() (list []Scenario) {
 	for _, c := range []struct {
 		key        string
 		arg        any
 		policy     any
 		what       string
-		afterwards int // messages that stay of five of four octets
+		afterwards int // how many of five 4-byte messages remain
 	}{
 		{"max-length", int32(2), 4, "the argument's is less", 2},
 		{"max-length", int32(4), 2, "the policy's is less", 2},
@@ -457,14 +456,14 @@ func policiesAndArguments() (list []Scenario) {
 			q := s.Name("q")
 			s.Policy(q, "queues", 0, T{"expires": 300})
 			s.Connect().Channel().Queue("q", T{"x-expires": int32(100000)})
-			s.Pause(900 * time.Millisecond) // asking renews it
+			s.Pause(900 * time.Millisecond) // polling would reset the queue's expiry
 			s.Gone(q)
 		}},
 		{Name: "K3/expires where the argument's is less", Kinds: Everywhere(), Run: func(s *S) {
 			q := s.Name("q")
 			s.Policy(q, "queues", 0, T{"expires": 100000})
 			s.Connect().Channel().Queue("q", T{"x-expires": int32(300)})
-			s.Pause(900 * time.Millisecond) // asking renews it
+			s.Pause(900 * time.Millisecond) // polling would reset the queue's expiry
 			s.Gone(q)
 		}},
 		{Name: "K3/arguments are before a policy's dead-letter exchange and key", Kinds: Everywhere(), Run: func(s *S) {
@@ -512,13 +511,13 @@ func policiesAndArguments() (list []Scenario) {
 				ch.Publish("", q, P{}, b)
 				s.Silently(func() { ch.Confirms(1) })
 			}
-			s.Silently(func() { first = string(ch.Get(q).Body) }) // how many stay depends on when it began
+			s.Silently(func() { first = string(ch.Get(q).Body) }) // the number left depends on when the limit took effect
 			s.Record("%q stays", first)
 		}},
 	}...)
 }
 
-// operatorPolicies is K2.
+// operatorPolicies covers compatibility row K2.
 func operatorPolicies() (list []Scenario) {
 	for _, c := range []struct {
 		user, operator any
@@ -575,7 +574,7 @@ func operatorPolicies() (list []Scenario) {
 			s.Policy(q, "queues", 0, T{"expires": 100000})
 			s.OperatorPolicy(q, "queues", 0, T{"expires": 300})
 			s.Connect().Channel().Queue("q", nil)
-			s.Pause(900 * time.Millisecond) // asking renews it
+			s.Pause(900 * time.Millisecond) // polling would reset the queue's expiry
 			s.Gone(q)
 		}},
 		{Name: "K2,K5/an operator's policy that is taken away", Kinds: Everywhere(), Run: func(s *S) {
@@ -604,16 +603,16 @@ func operatorPolicies() (list []Scenario) {
 	}...)
 }
 
-// reasonsSource is where reasons is from.
+// reasonsSource cites the RabbitMQ source for the error texts in reasons.
 const reasonsSource = "rabbit_mgmt_wm_policy.erl, accept_content/2, and rabbit_policy.erl, apply_to_validation/2 (main 5b09e55)"
 
-// reasons rewrites why 3.10 refuses a policy, in HTML, to 4.x's words.
+// reasons rewrites 3.10's HTML-escaped policy errors to their 4.x form.
 func reasons(line string) string {
 	return strings.NewReplacer("&lt;", "<", "&gt;", ">", "should be 'queues', 'exchanges' or 'all'",
 		"should be one of: 'queues', 'classic_queues',  'quorum_queues', 'streams', 'exchanges', or 'all'").Replace(line)
 }
 
-// refusedPolicies are definitions that cannot be.
+// refusedPolicies covers invalid policy definitions.
 func refusedPolicies() (list []Scenario) {
 	for _, c := range []struct {
 		what string

@@ -7,7 +7,7 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// priorities is section J: message priorities.
+// priorities covers compatibility section J: message priorities.
 func priorities() []Scenario {
 	return []Scenario{
 		{Name: "J11,E22,Q1/the highest priority comes first", Kinds: Everywhere(), Run: func(s *S) {
@@ -65,7 +65,7 @@ func priorities() []Scenario {
 			drained(s, 5, 31, 9, 200, 0)
 		}, Want: "of priority 31, 200, 9, 5, 0"},
 		{Name: "J11/no priority counts as 4 in quorum queues", Kinds: []Kind{Quorum}, Source: "rabbit_fifo.erl, msg_priority/1 (4.3)", Run: func(s *S) {
-			drained(s, 3, 0, 5, 4) // 0 is not sent
+			drained(s, 3, 0, 5, 4) // priority 0 is omitted on the wire
 		}, Want: "of priority 5, 0, 4, 3"},
 		{Name: "J11,H19/a message that comes back keeps its priority and place", Kinds: Everywhere(), Run: func(s *S) {
 			ch := s.Connect().Channel()
@@ -119,7 +119,8 @@ func priorities() []Scenario {
 	}
 }
 
-// drained publishes messages of some priorities to a queue that was declared without any, and tells in which order they come.
+// drained publishes messages with the given priorities to a queue without x-max-priority, and records the delivery
+// order.
 func drained(s *S, priorities ...uint8) {
 	var order []string
 	s.Silently(func() {

@@ -11,12 +11,12 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// publishing is section G: publishing, returns and properties.
+// publishing covers compatibility section G: publishing, returns and properties.
 func publishing() []Scenario {
 	return append(slices.Concat(expirations(), passedThrough(), unroutable(), contents(), senders(), copies()), manyFaults())
 }
 
-// manyFaults has a message with a fault for every check of publishing, and mends one after the other.
+// manyFaults starts with a message that fails every publish check, and fixes one error at a time.
 func manyFaults() Scenario {
 	return Scenario{Name: "G1,G4,G7,G8,G9,G10,D6,K11,K12/of a message's faults the first is told", Run: func(s *S) {
 		var c *Conn
@@ -66,7 +66,7 @@ c2.9 < channel.close 406 "PRECONDITION_FAILED - user_id property set to 'somebod
 eventually queue q has 1 ready, 0 consumers`}
 }
 
-// unroutable is G1 to G3: messages that have nowhere to go.
+// unroutable covers compatibility rows G1 to G3: unroutable messages.
 func unroutable() []Scenario {
 	return []Scenario{
 		{Name: "G1,A1/publish to no exchange", Run: func(s *S) {
@@ -150,7 +150,7 @@ func unroutable() []Scenario {
 	}
 }
 
-// contents is G4 to G6: sizes, properties and delivery modes.
+// contents covers compatibility rows G4 to G6: sizes, properties and delivery modes.
 func contents() []Scenario {
 	return []Scenario{
 		{Name: "G4,A1/a message above the limit", Source: "rabbit.schema max_message_size (v4.x): 16 MiB; rabbit_channel.erl check_msg_size/3; 3.10's is 128 MiB", Run: func(s *S) {
@@ -245,7 +245,7 @@ func contents() []Scenario {
 	}
 }
 
-// senders is G8: user_id.
+// senders covers compatibility row G8: user_id.
 func senders() []Scenario {
 	return []Scenario{
 		{Name: "G8/user_id of the user", Kinds: Everywhere(), Run: func(s *S) {
@@ -272,7 +272,7 @@ func senders() []Scenario {
 	}
 }
 
-// copies is G9, G14 and G15: CC and BCC, x-death of a publisher, and many messages.
+// copies covers compatibility rows G9, G14 and G15: CC and BCC, x-death of a publisher, and many messages.
 func copies() []Scenario {
 	return []Scenario{
 		{Name: "G9/CC and BCC are further keys, and BCC is not seen", Kinds: Everywhere(), Run: func(s *S) {
@@ -366,7 +366,7 @@ func copies() []Scenario {
 	}
 }
 
-// expirations are values of the property expiration (G7).
+// expirations covers compatibility row G7: values of the expiration property.
 func expirations() (list []Scenario) {
 	for _, value := range []string{"abc", "", "-1", "1.5", "12x", " 5", "315360000001", "9999999999999", "1000 "} {
 		list = append(list, Scenario{Name: fmt.Sprintf("G7,A1/expiration %q is refused", value), Run: func(s *S) {
@@ -388,7 +388,7 @@ func expirations() (list []Scenario) {
 	return list
 }
 
-// passedThrough are headers of every type, as they were sent (G5, A13).
+// passedThrough covers compatibility rows G5 and A13: headers of every type are delivered unchanged.
 func passedThrough() (list []Scenario) {
 	for _, c := range []struct {
 		what  string
@@ -421,7 +421,7 @@ func passedThrough() (list []Scenario) {
 	}})
 }
 
-// asLong is how RabbitMQ 4 sends integers of 64 bits; before, it passed on what it got.
+// asLong rewrites 64-bit integers to the type that RabbitMQ 4 sends. Earlier releases kept the publisher's type.
 func asLong(line string) string {
 	if strings.Contains(line, " > ") {
 		return line

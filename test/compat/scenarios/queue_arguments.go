@@ -9,7 +9,7 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// queueArguments is section E: the arguments of queues, E12 and E16 to E35.
+// queueArguments covers compatibility section E: the arguments of queues, E12 and E16 to E35.
 func queueArguments() []Scenario {
 	list := append(refusedArguments(), acceptedArguments()...)
 	return append(list, []Scenario{
@@ -93,7 +93,7 @@ c1.1 < queue.declare-ok queue=q message-count=0 consumer-count=0`},
 // declareWith declares a queue with arguments.
 func declareWith(s *S, args T) { s.Connect().Channel().Queue("q", args) }
 
-// refusedArguments are values that an argument cannot have (E12).
+// refusedArguments covers compatibility row E12: invalid queue argument values.
 func refusedArguments() (list []Scenario) {
 	for _, c := range []struct {
 		rows, name string
@@ -148,7 +148,7 @@ func refusedArguments() (list []Scenario) {
 	}})
 }
 
-// acceptedArguments are values that it can.
+// acceptedArguments covers valid queue argument values.
 func acceptedArguments() (list []Scenario) {
 	for _, c := range []struct {
 		rows, name string

@@ -10,12 +10,12 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// queueDeclarations is section E: how queues are declared, E1 to E15 and E36 on.
+// queueDeclarations covers compatibility section E: queue declarations (E1 to E15, and E36 onward).
 func queueDeclarations() []Scenario {
 	return slices.Concat(inequivalentQueues(), declaredQueues(), exclusiveQueues(), autoDeleteQueues(), queueNames(), queueTypes(), queueLimits())
 }
 
-// declaredQueues is E1 and E2: counts and equivalence.
+// declaredQueues covers compatibility rows E1 and E2: counts and equivalence.
 func declaredQueues() []Scenario {
 	return []Scenario{
 		{Name: "E1/declare counts ready messages and consumers", Kinds: Everywhere(), Run: func(s *S) {
@@ -93,7 +93,7 @@ func declaredQueues() []Scenario {
 
 const typeSource = "observed on RabbitMQ 4.2.5 (test/compat/latest): a queue declared without a type is classic"
 
-// exclusiveQueues is E3: exclusive queues.
+// exclusiveQueues covers compatibility row E3: exclusive queues.
 func exclusiveQueues() []Scenario {
 	return []Scenario{
 		{Name: "E3,A1/an exclusive queue is its connection's alone", Run: func(s *S) {
@@ -146,7 +146,7 @@ func exclusiveQueues() []Scenario {
 	}
 }
 
-// autoDeleteQueues is E4: auto-delete queues.
+// autoDeleteQueues covers compatibility row E4: auto-delete queues.
 func autoDeleteQueues() []Scenario {
 	return []Scenario{
 		{Name: "E4/an auto-delete queue goes with its last consumer", Kinds: Everywhere(), Run: func(s *S) {
@@ -189,7 +189,7 @@ func autoDeleteQueues() []Scenario {
 	}
 }
 
-// queueNames is E7 to E9: names that the server gives or keeps, and the queue declared last.
+// queueNames covers compatibility rows E7 to E9: server-generated names, reserved names and the last declared queue.
 func queueNames() []Scenario {
 	return []Scenario{
 		{Name: "E7/the server names a queue", Run: func(s *S) {
@@ -283,7 +283,7 @@ func queueNames() []Scenario {
 	}
 }
 
-// queueTypes is E10, E14 and E15: passive declares and types.
+// queueTypes covers compatibility rows E10, E14 and E15: passive declares and types.
 func queueTypes() []Scenario {
 	return []Scenario{
 		{Name: "E10/passive declare of nothing", Run: func(s *S) {
@@ -331,7 +331,7 @@ func queueTypes() []Scenario {
 	}
 }
 
-// queueLimits is E36: limits of queues.
+// queueLimits covers compatibility row E36: limits of queues.
 func queueLimits() []Scenario {
 	return []Scenario{
 		{Name: "E36/a limit of queues in a virtual host", Kinds: Everywhere(), Run: func(s *S) {
@@ -358,7 +358,7 @@ func queueLimits() []Scenario {
 	}
 }
 
-// redeclared declares a queue twice, with other arguments.
+// redeclared declares a queue twice with different arguments.
 func redeclared(rows, what string, first, again T, kinds []Kind) Scenario {
 	return Scenario{Name: rows + "/redeclare with " + what, Kinds: kinds, Run: func(s *S) {
 		ch := s.Connect().Channel()
@@ -367,7 +367,7 @@ func redeclared(rows, what string, first, again T, kinds []Kind) Scenario {
 	}}
 }
 
-// inequivalentQueues are redeclarations that differ in one thing (E2).
+// inequivalentQueues covers compatibility row E2: redeclarations that differ in one property.
 func inequivalentQueues() (list []Scenario) {
 	for _, c := range []struct {
 		what  string

@@ -9,18 +9,18 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// replyTo is the queue that stands for a channel's direct replies.
+// replyTo is the pseudo-queue for direct reply-to.
 const replyTo = "amq.rabbitmq.reply-to"
 
-// repliesTagged is where the delivery tags of replies come from: 3.10 does not count them.
+// repliesTagged cites the RabbitMQ source that assigns delivery tags to replies. 3.10 does not count replies.
 const repliesTagged = "rabbit_channel.erl, handle_deliver0/4 and record_sent/8 (main 5b09e55)"
 
-// replies is section M: direct reply-to.
+// replies covers compatibility section M: direct reply-to.
 func replies() []Scenario {
 	return slices.Concat(replyErrors(), answers(), namesOfReplies(), replyQueues(), lostReplies())
 }
 
-// answers is M2: requests and replies.
+// answers covers compatibility row M2: requests and replies.
 func answers() []Scenario {
 	return []Scenario{
 		{Name: "M2,G11/a request and its reply", Kinds: Everywhere(), Run: func(s *S) {
@@ -119,7 +119,7 @@ func answers() []Scenario {
 	}
 }
 
-// namesOfReplies is M2: the names that consumers and requests may have.
+// namesOfReplies covers compatibility row M2: the names allowed for reply consumers and in requests.
 func namesOfReplies() []Scenario {
 	return []Scenario{
 		{Name: "M2/a reply-to of the client's own stays", Kinds: Everywhere(), Run: func(s *S) {
@@ -180,7 +180,7 @@ func namesOfReplies() []Scenario {
 	}
 }
 
-// replyQueues is M3: what reply queues are to declares.
+// replyQueues covers compatibility row M3: declaring reply queues.
 func replyQueues() []Scenario {
 	return []Scenario{
 		{Name: "M3/a reply queue that is there", Kinds: Everywhere(), Run: func(s *S) {
@@ -206,7 +206,7 @@ func replyQueues() []Scenario {
 			to := served(server, q)
 			client.Conn().Cut()
 			s.Eventually("nobody is there", func() bool {
-				it := server.Conn().Channel().Do(&wire.QueueDeclare{Queue: to, Passive: true}) // another node may know it sooner
+				it := server.Conn().Channel().Do(&wire.QueueDeclare{Queue: to, Passive: true}) // another node may see the change first
 				return it.Code() == wire.NotFound
 			})
 			server.Do(&wire.QueueDeclare{Queue: to, Passive: true})
@@ -218,7 +218,7 @@ func replyQueues() []Scenario {
 	}
 }
 
-// lostReplies is M4: replies that nobody waits for.
+// lostReplies covers compatibility row M4: replies without a consumer.
 func lostReplies() []Scenario {
 	return []Scenario{
 		{Name: "M4/a reply to a channel that is gone is dropped", Kinds: Everywhere(), Run: func(s *S) {
@@ -294,7 +294,7 @@ func lostReplies() []Scenario {
 	}
 }
 
-// replyErrors are what clients of direct reply-to may do wrong.
+// replyErrors covers misuse of direct reply-to.
 func replyErrors() []Scenario {
 	return []Scenario{
 		{Name: "M1/a consumer that would acknowledge", Run: func(s *S) {
@@ -395,7 +395,7 @@ func replyErrors() []Scenario {
 	}
 }
 
-// asker is a channel that takes direct replies, and a queue for its requests.
+// asker returns a channel that consumes direct replies, and a queue for its requests.
 func asker(s *S) (ch *Channel, requests string) {
 	ch = s.Connect().Channel()
 	requests = ch.Queue("q", nil)
@@ -408,7 +408,7 @@ func ask(ch *Channel, queue, question string) {
 	ch.Publish("", queue, P{ReplyTo: replyTo, CorrelationID: "1"}, question)
 }
 
-// served takes the next request and gives where its reply goes.
+// served receives the next request and returns its reply-to address.
 func served(ch *Channel, queue string) string {
 	ch.Await(queue, 1, -1)
 	return ch.GetNoAck(queue).Properties().ReplyTo

@@ -17,7 +17,7 @@ type Row struct {
 	Title string
 }
 
-// Section is the rows of one subject.
+// Section groups the compatibility rows on one subject.
 type Section struct {
 	Letter, Title string
 	Compared      bool // every Must row needs a scenario; if false, a test in another suite is enough

@@ -12,10 +12,10 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// minScenarios is how many programs the table is meant to have at least.
+// minScenarios is the minimum number of scenarios.
 const minScenarios = 400
 
-// known is the rows by their ids.
+// known returns the compatibility rows by ID.
 func known() map[string]Row {
 	rows := make(map[string]Row)
 	for _, s := range Sections() {
@@ -51,7 +51,7 @@ func TestScenariosAreWellFormed(t *testing.T) {
 	}
 }
 
-// TestEveryRowIsShown: each row that is a must has a scenario, or a test elsewhere where its section allows that.
+// Every required row needs a scenario or, if its section allows it, a test elsewhere.
 func TestEveryRowIsShown(t *testing.T) {
 	shown, elsewhere := make(map[string]bool), Elsewhere()
 	for _, sc := range All() {
@@ -68,8 +68,7 @@ func TestEveryRowIsShown(t *testing.T) {
 	}
 }
 
-// TestDifferencesAreNamed: each row of section Q is a named difference, once,
-// and none is named that nothing shows.
+// Each row of section Q must be listed exactly once as a difference, and each listed difference must be tested.
 func TestDifferencesAreNamed(t *testing.T) {
 	shown, named, rows := make(map[string]bool), make(map[string]bool), known()
 	for _, sc := range All() {
@@ -92,7 +91,7 @@ func TestDifferencesAreNamed(t *testing.T) {
 	}
 }
 
-// TestKeptDifferencesAreShown: where Warren does as RabbitMQ 3.10, a scenario compares the two.
+// Wherever Warren keeps RabbitMQ 3.10's behavior, a scenario must compare the two.
 func TestKeptDifferencesAreShown(t *testing.T) {
 	same := make(map[string]bool)
 	for _, sc := range All() {
@@ -107,13 +106,13 @@ func TestKeptDifferencesAreShown(t *testing.T) {
 	}
 }
 
-// TestElsewhereExists: the tests and proofs that rows refer to are in the tree.
+// The tests and proofs that compatibility rows cite must exist.
 func TestElsewhereExists(t *testing.T) {
 	root, err := cluster.Root()
 	if err != nil {
 		t.Fatal(err)
 	}
-	rows, found := known(), make(map[string][]string) // by folder
+	rows, found := known(), make(map[string][]string) // by directory
 	for id, names := range Elsewhere() {
 		if _, ok := rows[id]; !ok {
 			t.Errorf("there is no row %s", id)
@@ -130,7 +129,7 @@ func TestElsewhereExists(t *testing.T) {
 	}
 }
 
-// testsIn is the tests of a folder, and the proofs of test/proof.
+// testsIn returns the names of the tests in a directory, or of the proofs in test/proof.
 func testsIn(t *testing.T, folder string) (names []string) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(folder, "*.go"))

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/test/compat/diff"
 )
 
-// workers is how many scenarios run at once: they wait more than they work.
+// workers is the number of concurrent scenarios. They are mostly idle.
 const workers = "8"
 
 func TestMain(m *testing.M) {
@@ -26,8 +26,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// only is the one broker whose transcripts are to be shown and not compared,
-// "rabbitmq" or "warren": for whoever writes a scenario.
+// only returns "rabbitmq" or "warren" if that broker's transcripts should be printed instead of compared. This helps
+// when writing a scenario.
 func only() string { return os.Getenv("WARREN_COMPAT_ONLY") }
 
 // brokers starts three Warren nodes and, unless its transcripts are replayed, one RabbitMQ node.
@@ -78,7 +78,7 @@ func brokers(t *testing.T) *diff.Runner {
 	return diff.NewRunner(rabbit, warren)
 }
 
-// healthy wants every node to have come through all scenarios without a fault.
+// healthy checks that no node failed during the scenarios.
 func healthy(t *testing.T, w *cluster.Warren) {
 	t.Helper()
 	for _, n := range w.Nodes {
@@ -171,5 +171,5 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// testName keeps rows and sentence in one level of go test -run.
+// testName removes the slash from a scenario name, so that go test -run treats it as one level.
 func testName(name string) string { return strings.Replace(name, "/", ": ", 1) }

@@ -9,8 +9,8 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// streams is queues of x-queue-type=stream: what E14, E15 and E34 say of declaring
-// them, H8 of consuming, and F5, H16 and others of what they refuse.
+// streams covers x-queue-type=stream: declaring (compatibility rows E14, E15 and E34), consuming (H8) and unsupported
+// operations (F5, H16 and others).
 func streams() []Scenario {
 	list := append(refusedStreams(), takenStreams()...)
 	list = append(list, streamReaders()...)
@@ -109,7 +109,7 @@ func streams() []Scenario {
 	}...)
 }
 
-// stream declares one.
+// stream declares a stream.
 func stream(s *S, ch *Channel, what string, args T) string {
 	all := T{"x-queue-type": "stream"}
 	for k, v := range args {
@@ -170,7 +170,7 @@ func refusedStreams() (list []Scenario) {
 			stream(s, s.Connect().Channel(), "q", T{"x-max-age": age})
 		}})
 	}
-	for _, size := range []int32{15, 256} { // which 3.10 does not know
+	for _, size := range []int32{15, 256} { // 3.10 does not support this argument
 		list = append(list, Scenario{Name: fmt.Sprintf("E12,E34/a stream with x-stream-filter-size-bytes %d is refused", size), Source: "rabbit_stream_queue.erl, check_filter_size/1 (main 5b09e55)", Want: fmt.Sprintf(`
 			c1 connects
 			c1.1 > queue.declare queue=q durable arguments={x-queue-type=S:stream, x-stream-filter-size-bytes=I:%d}
@@ -204,15 +204,15 @@ func takenStreams() (list []Scenario) {
 	return list
 }
 
-// streamConsume is where the texts are from.
+// streamConsume cites the RabbitMQ source for the stream consumer errors.
 const streamConsume = "rabbit_stream_queue.erl, consume/3 (main 5b09e55)"
 
-// streamReaders is H8.
+// streamReaders covers compatibility row H8.
 func streamReaders() (list []Scenario) {
 	for _, c := range []struct {
 		name string
 		from any
-		n    int // of the five that are there, and two that come
+		n    int // expected deliveries, out of five existing and two later messages
 	}{
 		{"first", "first", 7},
 		{"next", "next", 2},

@@ -12,11 +12,11 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// access is what users may do with everything: configure, write, read, or some of it.
+// access is the subset of configure, write and read that a user has on all resources.
 type access []string
 
-// everyTag is K10 and K13 as a matrix: by every combination of permissions, users with every tag do all that
-// clients can. The tags are for the HTTP API; here only an impersonator is answered in its own way.
+// everyTag covers compatibility rows K10 and K13: every operation with every combination of tag and permissions. Tags
+// govern the HTTP API, and only impersonator affects AMQP.
 func everyTag() (list []Scenario) {
 	for mask := range 1 << 3 {
 		var granted access
@@ -33,12 +33,12 @@ func everyTag() (list []Scenario) {
 	return list
 }
 
-// tags are what users are marked with; the first one has none.
+// tags returns the user tags to test. The first entry means no tag.
 func tags() []string {
 	return []string{"none", "management", "policymaker", "monitoring", "administrator", "impersonator"}
 }
 
-// to is the expression for one kind of access.
+// to returns the permission pattern for one kind of access.
 func (a access) to(one string) string {
 	if slices.Contains(a, one) {
 		return ".*"
@@ -46,10 +46,10 @@ func (a access) to(one string) string {
 	return ""
 }
 
-// numbered is what is generated anew for each user.
+// numbered matches the placeholders of generated names, which differ for each user.
 var numbered = regexp.MustCompile(`<\d+>`)
 
-// tryAll records a line for each operation, or several where not all users are answered the same.
+// tryAll records one line per operation, or several if the response depends on the user.
 func (a access) tryAll(s *S) {
 	guest, n := s.Connect().Channel(), newThings(s)
 	var users []*Conn
@@ -64,7 +64,7 @@ func (a access) tryAll(s *S) {
 			continue
 		}
 		var answers []string
-		answered := make(map[string][]string) // the tags of whom
+		answered := make(map[string][]string) // user tags by response
 		changed := true
 		for i, tag := range tags() {
 			if changed {
@@ -78,7 +78,7 @@ func (a access) tryAll(s *S) {
 			}
 			answered[answer] = append(answered[answer], tag)
 		}
-		if op.makes != "" { // in the way of the next one
+		if op.makes != "" { // the created resource would affect the next attempt
 			s.Silently(func() { op.prepare(guest, n) })
 		}
 		for _, answer := range answers {
@@ -91,7 +91,7 @@ func (a access) tryAll(s *S) {
 	}
 }
 
-// upgrade makes 4.x's line of 3.10's.
+// upgrade rewrites a RabbitMQ 3.10 transcript line to its 4.x form.
 func (a access) upgrade(line string) string {
 	tried, answer, _ := strings.Cut(line, ": ")
 	what, _, _ := strings.Cut(tried, " by ")
@@ -105,8 +105,8 @@ func (a access) upgrade(line string) string {
 	return line
 }
 
-// free are the methods for which no permission is asked, and why. A connection cannot do without those that
-// have no program, so it has used them already.
+// free returns the methods that need no permission, with the reason. Entries without a do function are methods that
+// every connection already uses.
 func free() []operation {
 	const (
 		itself = "it is about the connection or the channel itself"
@@ -140,7 +140,7 @@ func free() []operation {
 		{what: "basic.recover", free: held, do: do(&wire.BasicRecover{Requeue: true})},
 		{what: "basic.recover-async", free: held, do: func(ch *Channel, _ things) Item {
 			ch.Send(&wire.BasicRecoverAsync{Requeue: true})
-			return ch.Do(&wire.ChannelFlow{Active: true}) // it has no answer of its own
+			return ch.Do(&wire.ChannelFlow{Active: true}) // round trip, because the preceding method has no response
 		}},
 		{what: "tx.select", free: inside, do: do(&wire.TxSelect{})},
 		{what: "tx.commit", free: inside, do: do(&wire.TxSelect{}, &wire.TxCommit{})},
@@ -149,7 +149,7 @@ func free() []operation {
 	}
 }
 
-// Permissions says which ones a method asks for. It knows all that clients may send.
+// Permissions describes the permissions that a method requires. It covers every method that a client can send.
 func Permissions(method string) (needs string, known bool) {
 	for _, op := range slices.Concat(operations(), free()) {
 		if op.what != method {

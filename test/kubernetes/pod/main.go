@@ -1,5 +1,5 @@
-// Command pod is what pods of the tests run. Without arguments it waits until it is told to end, which holds
-// the namespaces of every pod. With addresses it says which of them can be reached, a line each.
+// Command pod runs in the test pods. Without arguments it is the pause container, which holds a pod's namespaces until
+// it is terminated. Given addresses, it prints whether each is reachable.
 package main
 
 import (
@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// patience is how long a connection may take: a policy drops packets, and says nothing.
+// patience is the dial timeout. A NetworkPolicy drops packets silently.
 const patience = 3 * time.Second
 
 func main() {

@@ -1,4 +1,4 @@
-// Command record runs the steps with Debian's RabbitMQ and writes what its tools say:
+// Command record runs the steps with Debian's RabbitMQ and saves the output:
 //
 //	go run ./test/compat/ctl/record test/compat/ctl/testdata
 package main
@@ -58,7 +58,7 @@ func steps(ctx context.Context, b *diff.Broker, list []string, transcript *bytes
 		return err
 	}
 	defer conn.Close()
-	time.Sleep(time.Second) // RabbitMQ tells of queues by what it has counted last, and says of nothing when it has
+	time.Sleep(time.Second) // RabbitMQ's queue statistics lag, and it does not signal updates
 	for _, line := range list {
 		s := ctl.Step{Line: line}
 		args := s.Args()
