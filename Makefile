@@ -172,7 +172,7 @@ charts: release-tools ## validate the Helm chart and the Kubernetes manifests
 	cd test/charts && $(GO) test -count=1 -vet=off .
 
 manifests: ## generate deploy/kubernetes/warren.yaml, and copy the alert rules and the dashboard into the chart
-	cd test/charts && $(GO) test -count=1 -vet=off -run 'TestPlainManifests|TestCopiesInTheChart' . -update
+	cd test/charts && $(GO) test -count=1 -vet=off -run 'TestPlainManifests|TestChartCopiesAreCurrent' . -update
 
 deps: ## install the Debian and npm packages of all suites
 	@./test/deps all

@@ -157,7 +157,7 @@ const (
 
 // The test runs the same client against Warren and against RabbitMQ with rabbitmq_auth_backend_ldap, using the same
 // queries.
-func TestB12ADirectoryIsAskedAsByRabbitMQ(t *testing.T) {
+func TestB12LDAPBackendMatchesRabbitMQ(t *testing.T) {
 	d := startDirectory(t)
 	rabbit, err := cluster.RunRabbitMQWith(t.Context(), cluster.RabbitMQOptions{Size: 1, Plugins: []string{"rabbitmq_auth_backend_ldap"},
 		Config: fmt.Sprintf("auth_backends.1 = ldap\nauth_ldap.servers.1 = localhost\nauth_ldap.port = %d\nauth_ldap.user_dn_pattern = cn=${username},%s\n", d.port, people),
@@ -189,7 +189,7 @@ func silent(t *testing.T, port int) string {
 	return address
 }
 
-func TestB12ClientsAreFoundInADirectory(t *testing.T) {
+func TestB12LDAPUserLookup(t *testing.T) {
 	d := startDirectory(t)
 	secure, err := tlsfiles.Client{CA: d.ca}.Config()
 	if err != nil {

@@ -135,7 +135,7 @@ func use(t *testing.T, addr string) (codes []int) {
 }
 
 // The test runs the same client against Warren and against RabbitMQ with rabbitmq_auth_backend_http.
-func TestB12AServiceIsAskedAsByRabbitMQ(t *testing.T) {
+func TestB12HTTPBackendMatchesRabbitMQ(t *testing.T) {
 	s := newService(t)
 	paths := fmt.Sprintf("auth_backends.1 = http\nauth_http.http_method = post\nauth_http.user_path = %[1]s/user\nauth_http.vhost_path = %[1]s/vhost\n"+
 		"auth_http.resource_path = %[1]s/resource\nauth_http.topic_path = %[1]s/topic\n", s.URL)

@@ -29,7 +29,7 @@ func tokensOf(p *idp.Provider) oauth2.Config {
 
 // A client keeps working while the provider rotates its key. It refreshes its token, and is disconnected when the token
 // expires.
-func TestB11AKeyIsRotated(t *testing.T) {
+func TestB11SigningKeyRotation(t *testing.T) {
 	p := idp.New(t, true)
 	ca := filepath.Join(t.TempDir(), "ca.pem")
 	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: p.Certificate().Raw}), 0o600); err != nil {
@@ -110,7 +110,7 @@ func TestB11AKeyIsRotated(t *testing.T) {
 }
 
 // The test follows the authorization code flow that both Warren's and RabbitMQ's management UI use.
-func TestABrowserLogsInWithACode(t *testing.T) {
+func TestAuthorizationCodeLogin(t *testing.T) {
 	p := idp.New(t, false)
 	n := live.Start(t, node.Config{
 		Auth: node.Auth{

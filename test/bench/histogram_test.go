@@ -26,7 +26,7 @@ func TestQuantilesAreWithinOnePercent(t *testing.T) {
 	}
 }
 
-func TestBucketsRiseWithTheirValues(t *testing.T) {
+func TestHistogramBucketsAreMonotonic(t *testing.T) {
 	for _, v := range []uint64{0, 1, 15, 16, 17, 31, 32, 33, 1000, 1 << 40, 1<<63 - 1, 1<<64 - 1} {
 		b := bucket(v)
 		if low := value(b); low > v || (b+1 < len(histogram{}.counts) && v < 1<<62 && value(b+1) <= v) {

@@ -41,7 +41,7 @@ var extensions = map[string]struct{ module, file string }{
 	"ServiceMonitor": {prometheusOperator, "example/prometheus-operator-crd/monitoring.coreos.com_servicemonitors.yaml"},
 }
 
-func TestChartMakesObjectsThatKubernetesKnows(t *testing.T) {
+func TestChartRendersValidKubernetesObjects(t *testing.T) {
 	production := read(t, chartFolder+"/values-production.yaml")
 	for _, c := range []struct {
 		name, values string
@@ -134,7 +134,7 @@ func decode(t *testing.T, object string) any {
 }
 
 // This test checks properties that span several objects.
-func TestServicesLeadToTheNodesAlone(t *testing.T) {
+func TestServicesSelectOnlyBrokerPods(t *testing.T) {
 	var set *apps.StatefulSet
 	var services []*core.Service
 	var others []*core.Pod
@@ -172,7 +172,7 @@ func TestServicesLeadToTheNodesAlone(t *testing.T) {
 	}
 }
 
-func TestEachNodeMayHaveAServiceOfItsOwn(t *testing.T) {
+func TestPerNodeServices(t *testing.T) {
 	services := make(map[string]*core.Service)
 	var set *apps.StatefulSet
 	for _, object := range rendered(t, everything) {
@@ -203,7 +203,7 @@ func TestEachNodeMayHaveAServiceOfItsOwn(t *testing.T) {
 	}
 }
 
-func TestTheLogMayHaveAVolumeOfItsOwn(t *testing.T) {
+func TestSeparateLogVolume(t *testing.T) {
 	for values, want := range map[string]string{
 		"":         "/var/lib/warren:10Gi",
 		everything: "/var/lib/warren:1Gi:slow /var/lib/warren/log:50Gi:fast",
@@ -242,7 +242,7 @@ func matches(selector, labels map[string]string) bool {
 	return len(selector) > 0
 }
 
-func TestPortsAreForThoseThatTheValuesName(t *testing.T) {
+func TestNetworkPolicyAllowsOnlyConfiguredPeers(t *testing.T) {
 	const clients = `networkPolicy: {clients: [{podSelector: {matchLabels: {uses: orders}}}]}`
 	for _, c := range []struct {
 		values string
@@ -283,7 +283,7 @@ func named(peers []networking.NetworkPolicyPeer) []string {
 	return names
 }
 
-func TestNodesRunAsTheUserThatTheValuesName(t *testing.T) {
+func TestNodesRunAsTheConfiguredUser(t *testing.T) {
 	for values, want := range map[string]int64{"": 999, everything: 1000650000} {
 		for _, object := range rendered(t, values) {
 			set, ok := decode(t, object).(*apps.StatefulSet)

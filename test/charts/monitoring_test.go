@@ -18,7 +18,7 @@ var copies = map[string]string{
 	"../../deploy/grafana/warren.json":         chartFolder + "/files/warren.json",
 }
 
-func TestCopiesInTheChart(t *testing.T) {
+func TestChartCopiesAreCurrent(t *testing.T) {
 	for source, file := range copies {
 		want := read(t, source)
 		if *update {
@@ -36,7 +36,7 @@ const monitored = "metrics: {serviceMonitor: {enabled: true}, rules: {enabled: t
 
 // The API server accepts any text in a ConfigMap, and an empty PrometheusRule, so this test checks for the content that
 // Prometheus and Grafana need.
-func TestAlertsAndDashboardAreInTheObjects(t *testing.T) {
+func TestChartIncludesAlertsAndDashboard(t *testing.T) {
 	var rule struct {
 		Spec struct {
 			Groups []struct {

@@ -27,7 +27,7 @@ func (i installed) Get(context.Context, string, meta.GetOptions, ...string) (*un
 }
 
 // Removing two nodes at once could remove a majority of a queue's replicas.
-func TestNodesGoOneByOne(t *testing.T) {
+func TestScaleDownIsLimitedToOneNode(t *testing.T) {
 	for there, right := range map[int64]bool{1: true, 3: true, 4: true, 5: false} { // the target is three nodes
 		chart, values, err := load("")
 		if err != nil {

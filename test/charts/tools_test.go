@@ -42,7 +42,7 @@ func TestApiServersAcceptTheManifests(t *testing.T) {
 }
 
 // kubectl-validate checks custom resources against their upstream definitions.
-func TestOtherProjectsAcceptTheirKinds(t *testing.T) {
+func TestCustomResourcesMatchTheirDefinitions(t *testing.T) {
 	t.Setenv("KUBECONFIG", os.DevNull)
 	definitions := t.TempDir()
 	for name, of := range extensions {

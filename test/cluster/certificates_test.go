@@ -10,7 +10,7 @@ import (
 )
 
 // Nodes speak to each other with certificates that the cluster's owner has made.
-func TestNodesHaveCertificatesOfTheirOwner(t *testing.T) {
+func TestPeersUseOperatorProvidedCertificates(t *testing.T) {
 	w := NewForTest(t, Options{Secret: "a secret of enough bytes"})
 	dir := t.TempDir()
 	file := func(name string) string { return filepath.Join(dir, name) }

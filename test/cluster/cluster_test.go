@@ -34,7 +34,7 @@ func within(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-func TestNodeIsKilledWithWhatItStarted(t *testing.T) {
+func TestKillAlsoKillsChildProcesses(t *testing.T) {
 	n := testNode(t, "sleep 100 & echo up; wait")
 	for range 2 { // and starts again
 		if err := n.Start(); err != nil {
@@ -62,7 +62,7 @@ func TestNodeIsKilledWithWhatItStarted(t *testing.T) {
 	}
 }
 
-func TestNodeThatEndsIsNotReady(t *testing.T) {
+func TestExitedNodeIsNotReady(t *testing.T) {
 	n := testNode(t, "echo busy port; exit 1")
 	if err := n.Start(); err != nil {
 		t.Fatal(err)

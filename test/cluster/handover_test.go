@@ -11,7 +11,7 @@ import (
 
 // A node that stops in good order tells the next leader how far deliveries came: only
 // what a client may have seen comes with the redelivered flag.
-func TestAPlannedStopFlagsOnlyWhatWasDelivered(t *testing.T) {
+func TestGracefulStopMarksOnlyDeliveredMessagesRedelivered(t *testing.T) {
 	const messages, seen = 500, 100
 	ctx := within(t, time.Minute)
 	w := RunForTest(ctx, t, Options{})

@@ -43,7 +43,7 @@ func TestATransientBacklogLargerThanTheControlGroupIsSpilled(t *testing.T) {
 }
 
 // Where no bound of a queue stops a publisher first, the alarm does, at the watermark that nobody has set.
-func TestTheAlarmIsRaisedBeforeTheControlGroupIsFull(t *testing.T) {
+func TestMemoryAlarmIsRaisedBeforeTheCgroupLimit(t *testing.T) {
 	n, events := confined(t, "--transient-bytes", "1GiB")
 	ch, conn, socket := publisher(t, n)
 	defer socket.Close()
@@ -83,7 +83,7 @@ func TestTheAlarmIsRaisedBeforeTheControlGroupIsFull(t *testing.T) {
 }
 
 // On a small node, Go's memory limit is 48 MiB below the watermark, which follows the cgroup limit.
-func TestGoMemoryLimitFollowsTheControlGroup(t *testing.T) {
+func TestGoMemoryLimitFollowsTheCgroup(t *testing.T) {
 	n, _ := confined(t)
 	const want = confinedWatermark - 48<<20
 	ctx, again := within(t, time.Minute), time.NewTicker(pollEvery)

@@ -18,7 +18,7 @@ import (
 // Two of three nodes are lost for good: with the first a queue's majority, with the second the cluster's. By an
 // operator's commands the third goes on with what it has, and others join it. It was started again in between, as after
 // a power cut.
-func TestWhatIsLeftOfAClusterGoesOn(t *testing.T) {
+func TestForcedRecoveryAfterMajorityLoss(t *testing.T) {
 	const messages = 20
 	ctx := within(t, 4*time.Minute)
 	w := RunForTest(ctx, t, Options{})
@@ -69,7 +69,7 @@ func TestWhatIsLeftOfAClusterGoesOn(t *testing.T) {
 
 // Most nodes find their definitions damaged. No start helps, as their disks do not read them after all; a copy of what the
 // node has that is whole does, and nothing is lost.
-func TestACopyMendsTheDefinitionsOfMostNodes(t *testing.T) {
+func TestCopyRepairsCorruptDefinitionsOnAMajority(t *testing.T) {
 	const messages = 20
 	ctx := within(t, 4*time.Minute)
 	w := NewForTest(t, Options{})

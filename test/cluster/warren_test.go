@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestThreeNodesBecomeWhole(t *testing.T) {
+func TestThreeNodesFormACluster(t *testing.T) {
 	w := RunForTest(within(t, time.Minute), t, Options{})
 	if err := w.Nodes[0].Kill(); err != nil {
 		t.Fatal(err)

@@ -53,7 +53,7 @@ var defined = []struct{ request, body string }{
 var newer = map[string][]string{"vhosts": {"description", "tags", "metadata", "limits"}, "queues": {"type"}}
 
 // Users must be able to migrate back to RabbitMQ.
-func TestRabbitMQTakesWhatWarrenExports(t *testing.T) {
+func TestRabbitMQImportsWarrenDefinitions(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	warren := asked{T: t, http: live.Start(t, node.Config{}, "n1")[0].HTTP}

@@ -40,7 +40,7 @@ var queuesInUse = map[string]struct {
 type object = map[string]any
 
 // The test compares the response of GET /api/queues/{vhost}/{name} field by field.
-func TestQueuesInUseAreDescribedAsRabbitMQDoes(t *testing.T) {
+func TestQueueDetailsMatchRabbitMQ(t *testing.T) {
 	if *record {
 		b, end, err := diff.StartRabbitMQ(t.Context())
 		if err != nil {

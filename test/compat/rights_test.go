@@ -351,7 +351,7 @@ func recordRights(t *testing.T, routes []string) {
 }
 
 // The test calls every route with every combination of tag and permissions.
-func TestRightsAreAsTheMatrixHasThem(t *testing.T) {
+func TestRoutesMatchTheAuthorizationMatrix(t *testing.T) {
 	n := live.Start(t, node.Config{}, "n1")[0]
 	warren := asked{T: t, http: n.HTTP, amqp: n.AMQP, ours: true}
 	routes := warren.routes()

@@ -21,7 +21,7 @@ type service struct {
 }
 
 // Compose builds services in parallel. If two build the same image, one fails with "image already exists".
-func TestOneServiceBuildsTheImageOfAll(t *testing.T) {
+func TestOnlyOneServiceBuildsTheSharedImage(t *testing.T) {
 	all := services(t)
 	var builders []string
 	for name, s := range all {
@@ -51,7 +51,7 @@ func TestOneServiceBuildsTheImageOfAll(t *testing.T) {
 }
 
 // Only named volumes survive when a container is re-created.
-func TestEachNodeStoresInAVolumeOfItsOwn(t *testing.T) {
+func TestEachNodeHasItsOwnVolume(t *testing.T) {
 	const folder = "/var/lib/warren" // matches the Dockerfile
 	all, users := services(t), make(map[string]string)
 	for _, node := range nodes {

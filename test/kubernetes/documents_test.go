@@ -19,7 +19,7 @@ const (
 )
 
 // The test runs the deployment guide's commands in order, with client traffic as soon as the cluster exists.
-func TestCommandsOfTheDocument(t *testing.T) {
+func TestDeploymentGuideCommands(t *testing.T) {
 	cluster(t)
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()

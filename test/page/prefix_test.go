@@ -14,7 +14,7 @@ import (
 )
 
 // Every asset and API request of the UI must use the path prefix, because nothing is served outside it.
-func TestThePageIsWholeBelowAPath(t *testing.T) {
+func TestUIWorksUnderAPathPrefix(t *testing.T) {
 	root, err := cluster.Root()
 	if err != nil {
 		t.Fatal(err)

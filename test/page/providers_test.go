@@ -15,7 +15,7 @@ import (
 )
 
 // The login uses a token from the second provider, which has its own key and audience.
-func TestPeopleChooseAmongIdentityProviders(t *testing.T) {
+func TestLoginWithMultipleIdentityProviders(t *testing.T) {
 	root, err := cluster.Root()
 	if err != nil {
 		t.Fatal(err)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestAddressesAreBelowOutgoingPorts(t *testing.T) {
+func TestAddressesAreBelowTheEphemeralRange(t *testing.T) {
 	addrs, err := Addresses(9)
 	if err != nil {
 		t.Fatal(err)

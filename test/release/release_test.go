@@ -210,7 +210,7 @@ func debian(t *testing.T, file, processor string) {
 }
 
 // systemd scores a unit's exposure. A service without any sandboxing scores 100.
-func TestTheServiceMayDoLittle(t *testing.T) {
+func TestSystemdUnitIsSandboxed(t *testing.T) {
 	command(t, "../../deploy/systemd", "systemd-analyze", "security", "--offline=true", "--threshold=14", "warren.service")
 }
 

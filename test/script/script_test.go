@@ -9,7 +9,7 @@ import (
 
 func shell(text string) Command { return Command{Argv: []string{"sh", "-c", text}} }
 
-func TestCasesAreTold(t *testing.T) {
+func TestCasesAreReported(t *testing.T) {
 	cases, err := Run(t.Context(), shell("echo ok one; echo noise; echo 'FAIL two: why: not'; exit 1"))
 	if err != nil {
 		t.Fatal(err)
@@ -19,7 +19,7 @@ func TestCasesAreTold(t *testing.T) {
 	}
 }
 
-func TestAProgramMayNotEndUnexplained(t *testing.T) {
+func TestUnexplainedExitIsAnError(t *testing.T) {
 	for name, text := range map[string]string{
 		"without a case":           "true",
 		"with a code and no case":  "echo ok one; echo oops >&2; exit 1",
@@ -47,7 +47,7 @@ func TestMarksAreAwaited(t *testing.T) {
 	}
 }
 
-func TestTheEndOfTheContextEndsTheProgramAndItsChildren(t *testing.T) {
+func TestCancelKillsTheProgramAndItsChildren(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	p, err := Start(ctx, shell("sleep 1000 & echo at running; wait"))

@@ -37,7 +37,7 @@ func newHandler(t *testing.T) *Handler {
 // links matches references to other files in HTML and JavaScript.
 var links = regexp.MustCompile(`(?:href|src)="([^"#{]+)"|(?:from|import\()\s*"(\.[^"]+)"|":"(\./[^"]+)"`)
 
-func TestEveryFileThatIsNamedIsThereAndEachIsNamed(t *testing.T) {
+func TestNoAssetIsMissingOrUnreferenced(t *testing.T) {
 	h := newHandler(t)
 	seen := map[string]bool{}
 	var follow func(name string)
@@ -67,7 +67,7 @@ func TestEveryFileThatIsNamedIsThereAndEachIsNamed(t *testing.T) {
 	}
 }
 
-func TestThePageIsSmall(t *testing.T) {
+func TestUIStaysWithinItsSizeLimit(t *testing.T) {
 	h := newHandler(t)
 	total := len(h.page.packed)
 	for _, f := range h.files {
@@ -86,7 +86,7 @@ func TestOnlyCommentLinesAreBlanked(t *testing.T) {
 	}
 }
 
-func TestScriptsComeFromHereAlone(t *testing.T) {
+func TestOnlySameOriginScriptsAreAllowed(t *testing.T) {
 	policy := get(t, newHandler(t), "/").Header.Get("Content-Security-Policy")
 	for _, always := range []string{"default-src 'none'", "script-src 'self' 'sha256-", "base-uri 'none'", "form-action 'none'", "frame-ancestors 'none'"} {
 		if !strings.Contains(policy, always) {
@@ -100,7 +100,7 @@ func TestScriptsComeFromHereAlone(t *testing.T) {
 	}
 }
 
-func TestFilesAreKeptAndThePageIsAskedFor(t *testing.T) {
+func TestAssetsAreCachedAndTheIndexIsRevalidated(t *testing.T) {
 	h := newHandler(t)
 	if got := get(t, h, "/").Header.Get("Cache-Control"); got != "no-cache" {
 		t.Errorf("page: %q", got)
@@ -117,7 +117,7 @@ func TestFilesAreKeptAndThePageIsAskedFor(t *testing.T) {
 const exported = "export default uPlot;\n"
 
 // Vendored libraries must match the upstream files listed in checksums.txt.
-func TestLibrariesAreThoseOfTheList(t *testing.T) {
+func TestVendoredLibrariesMatchTheirChecksums(t *testing.T) {
 	list, err := static.Open("static/vendor/checksums.txt")
 	if err != nil {
 		t.Fatal(err)

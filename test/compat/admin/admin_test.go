@@ -42,7 +42,7 @@ type exchange struct {
 	answer                     string
 }
 
-func TestRabbitmqadminIsAnsweredAsByRabbitMQ(t *testing.T) {
+func TestRabbitmqadminResponsesMatchRabbitMQ(t *testing.T) {
 	n := live.Start(t, node.Config{}, "NODE")[0]
 	client := wait(t, n.AMQP)
 	asked := recorded(t)

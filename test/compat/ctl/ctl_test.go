@@ -15,7 +15,7 @@ import (
 
 var update = flag.Bool("update", false, "write what Warren says now to testdata/differences")
 
-func TestWhatTheToolsSayIsWhatRabbitMQsSay(t *testing.T) {
+func TestCommandOutputMatchesRabbitMQ(t *testing.T) {
 	recorded, expected := read(t, "rabbitmq-3.10"), read(t, "differences")
 	n := live.Start(t, node.Config{}, "NODE")[0]
 	conn, err := Prepare(t.Context(), n.AMQP)

@@ -24,7 +24,7 @@ func TestCompareFindsTheFewestLines(t *testing.T) {
 	}
 }
 
-func TestWhatDiffersFromRunToRunIsSymbolic(t *testing.T) {
+func TestRunSpecificValuesBecomePlaceholders(t *testing.T) {
 	s := &S{suffix: "-ab120001", seen: make(map[string]string)}
 	tests := []struct{ in, want string }{
 		{"queue=q-ab120001 key=a.q-ab120001", "queue=q key=a.q"},
@@ -72,7 +72,7 @@ func TestMethodText(t *testing.T) {
 	}
 }
 
-func TestDeltaIsWhatMayDiffer(t *testing.T) {
+func TestOnlyDeltaLinesMayDiffer(t *testing.T) {
 	sc := Scenario{Name: "A1/x", Run: func(*S) {}, Source: "somewhere", Delta: `
 		- b
 		+ x`}

@@ -13,7 +13,7 @@ import (
 
 // The committed pages equal the output of `make compat-docs`. Generating them also checks that
 // every method has a note and that every cited row exists.
-func TestDocumentsAreThoseOfTheTable(t *testing.T) {
+func TestGeneratedCompatibilityDocsAreCurrent(t *testing.T) {
 	t.Chdir("../../..")
 	folder := t.TempDir()
 	if err := errors.Join(os.Mkdir(folder+"/internals", 0o755), os.Mkdir(folder+"/protocols", 0o755)); err != nil {

@@ -52,7 +52,7 @@ func TestScenariosAreWellFormed(t *testing.T) {
 }
 
 // Every required row needs a scenario or, if its section allows it, a test elsewhere.
-func TestEveryRowIsShown(t *testing.T) {
+func TestEveryRequiredRowIsTested(t *testing.T) {
 	shown, elsewhere := make(map[string]bool), Elsewhere()
 	for _, sc := range All() {
 		for _, id := range sc.Rows() {
@@ -92,7 +92,7 @@ func TestDifferencesAreNamed(t *testing.T) {
 }
 
 // Wherever Warren keeps RabbitMQ 3.10's behavior, a scenario must compare the two.
-func TestKeptDifferencesAreShown(t *testing.T) {
+func TestBehaviorKeptFromRabbitMQ3HasScenarios(t *testing.T) {
 	same := make(map[string]bool)
 	for _, sc := range All() {
 		for _, id := range sc.Rows() {
@@ -107,7 +107,7 @@ func TestKeptDifferencesAreShown(t *testing.T) {
 }
 
 // The tests and proofs that compatibility rows cite must exist.
-func TestElsewhereExists(t *testing.T) {
+func TestTestsCitedByRowsExist(t *testing.T) {
 	root, err := cluster.Root()
 	if err != nil {
 		t.Fatal(err)
