@@ -88,7 +88,7 @@ func TestConnectionsAreSpread(t *testing.T) {
 	}
 	for _, name := range []string{"a", "b", "c"} {
 		if got[name] != 3 {
-			t.Errorf("of 9 connections that stay %s has %d, want 3", name, got[name])
+			t.Errorf("%s has %d of 9 open connections, want 3", name, got[name])
 		}
 	}
 }
@@ -113,12 +113,12 @@ func TestHalfCloseKeepsTheOtherDirectionOpen(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := io.ReadAll(c); err != nil || string(got) != "last words" {
-		t.Errorf("after the client's end came %q, %v", got, err)
+		t.Errorf("after the client's EOF: got %q, %v", got, err)
 	}
 }
 
 func TestBalancerRequiresNodes(t *testing.T) {
 	if _, err := New(Config{}); err == nil {
-		t.Error("a balancer of no nodes was made")
+		t.Error("New accepted an empty node list")
 	}
 }

@@ -22,7 +22,7 @@ const (
 )
 
 // Merge reads files, follows includes and expands references. Later files override earlier ones, and each setting
-// records its file and line. Merge returns the valid settings together with the joined errors of the invalid ones.
+// records its file and line. Errors are joined, and the settings are returned even if there are errors.
 func Merge(files []string, from Sources) ([]Setting, error) {
 	m := merger{from: from, at: make(map[string]int), reading: make(map[string]bool)}
 	for _, file := range files {

@@ -64,7 +64,7 @@ func ValueInFile(key string, file []byte) string {
 	return string(tlsfiles.DecodeText(file))
 }
 
-// Parse returns the valid settings of a file, and one joined *Error for each invalid line.
+// Parse returns the valid settings of a file, and an error that joins one *Error per invalid line.
 func Parse(file string, text []byte) ([]Setting, error) {
 	var settings []Setting
 	var errs []error

@@ -22,7 +22,7 @@ import (
 func (s *Settings) Check() error {
 	syslog := s.log.Syslog
 	s.warnOfTransientLimit()
-	errs := []error{s.Node.Check(), s.reachSyslog(&syslog), s.checkDefinitions()}
+	errs := []error{s.Node.Check(), s.completeSyslog(&syslog), s.checkDefinitions()}
 	// The default is relative to the working directory, which differs between a check and the server.
 	if s.isSet("data") || s.dataParent != "" {
 		if err := writableDir(s.Node.DataDir); err != nil {

@@ -42,7 +42,7 @@ func (s *Settings) complete(from conf.Sources) error {
 	}
 	s.deriveDefault("gossip", host+":"+gossipPort)
 	s.deriveDefault("peer", host+":7947")
-	s.placeLog()
+	s.setLogPath()
 	if s.definitions != "" {
 		c.Definitions, s.definitionsFrom = readDefinitions(s.definitions, s.definitionsTLS, from), from
 	}
@@ -72,8 +72,8 @@ func (s *Settings) complete(from conf.Sources) error {
 // HostName returns this machine's name without its domain.
 func HostName() (string, error) { return control.HostName() }
 
-// placeLog sets the path of the log file, if file logging is enabled.
-func (s *Settings) placeLog() {
+// setLogPath sets the path of the log file, if file logging is enabled.
+func (s *Settings) setLogPath() {
 	name := s.logFile
 	switch {
 	case name == "false", name == "" && s.logDir == "":
@@ -96,14 +96,14 @@ func (s *Settings) OpenLogs(out, errors io.Writer) (*logs.Logs, error) {
 	case s.console:
 		cfg.Console = out
 	}
-	if err := s.reachSyslog(&cfg.Syslog); err != nil {
+	if err := s.completeSyslog(&cfg.Syslog); err != nil {
 		return nil, err
 	}
 	return logs.Open(cfg)
 }
 
-// reachSyslog completes the syslog transport settings, if syslog is enabled.
-func (s *Settings) reachSyslog(to *logs.Syslog) (err error) {
+// completeSyslog completes the syslog transport settings, if syslog is enabled.
+func (s *Settings) completeSyslog(to *logs.Syslog) (err error) {
 	to.Network = s.syslogTransport
 	switch {
 	case !s.toSyslog:

@@ -12,7 +12,7 @@ import (
 // number.
 const namedInFiles = "classic_config classic config rabbit_peer_discovery_classic_config"
 
-// discovery returns the line that selects an external peer discovery backend. Its key is empty if there is none.
+// discovery returns the line that selects or implies external peer discovery. Its key is empty if there is none.
 func discovery(settings []conf.Setting) (asked conf.Setting) {
 	for _, line := range settings {
 		switch line.Key {
@@ -35,8 +35,8 @@ func (s *Settings) findsPods() bool {
 	return slices.Contains(strings.Fields(inKubernetes), s.discovery.Value)
 }
 
-// discovers rejects discovery settings with which each node would form its own cluster or wait forever.
-func (s *Settings) discovers() error {
+// checkDiscovery rejects discovery settings with which each node would form its own cluster or wait forever.
+func (s *Settings) checkDiscovery() error {
 	var lacks string
 	switch {
 	case s.discovery.Key == "":

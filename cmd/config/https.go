@@ -6,14 +6,14 @@ import (
 	"github.com/warrenmq/warren/broker/tlsfiles"
 )
 
-// overHTTPS returns the TLS settings of an HTTP listener. folders are key prefixes in order of precedence, and flag is
+// overHTTPS returns the TLS settings of an HTTP listener. keyPrefixes are in order of precedence, and flag is
 // the prefix of the flag names.
-func overHTTPS(flag, listener string, f *tlsfiles.Files, folders ...string) []Setting {
+func overHTTPS(flag, listener string, f *tlsfiles.Files, keyPrefixes ...string) []Setting {
 	keys := func(names ...string) string {
 		var all []string
 		for _, name := range names {
-			for _, folder := range folders {
-				all = append(all, folder+"."+name)
+			for _, prefix := range keyPrefixes {
+				all = append(all, prefix+"."+name)
 			}
 		}
 		return strings.Join(all, " ")

@@ -69,9 +69,9 @@ func weakensSecurity(line conf.Setting) bool {
 // overTLS lists the key prefixes of the listeners' TLS options.
 var overTLS = []string{"ssl_options", "management.ssl", "management.listener.ssl_opts", "prometheus.ssl", "web_stomp.ssl", "web_mqtt.ssl"}
 
-// ofListener reports whether key is the named TLS option of any listener.
-func ofListener(key, name string) bool {
-	return slices.ContainsFunc(overTLS, func(folder string) bool { return conf.Matches(folder+"."+name, key) })
+// isListenerTLSKey reports whether key is the named TLS option of any listener.
+func isListenerTLSKey(key, name string) bool {
+	return slices.ContainsFunc(overTLS, func(prefix string) bool { return conf.Matches(prefix+"."+name, key) })
 }
 
 // skipUnsupported reports whether a line holds a value that RabbitMQ supports and Warren does not, and warns about it. The
@@ -83,9 +83,9 @@ func (s *Settings) skipUnsupported(line conf.Setting) bool {
 		why = errors.New("listeners on Unix sockets are not supported")
 	case line.Key == "password_hashing_module" && line.Value == auth.MD5:
 		why = errors.New("MD5 is supported only for the password hashes of imported users")
-	case ofListener(line.Key, "ciphers.$"):
+	case isListenerTLSKey(line.Key, "ciphers.$"):
 		_, why = tlsfiles.ParseCiphers([]string{line.Value})
-	case ofListener(line.Key, "versions.$"):
+	case isListenerTLSKey(line.Key, "versions.$"):
 		_, why = tlsfiles.ParseVersions([]string{line.Value})
 	}
 	if why != nil {

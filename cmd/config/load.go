@@ -35,7 +35,7 @@ func (s *Settings) Load(from conf.Sources) error {
 	}
 	s.joins()
 	s.Node.Origins = s.origins()
-	return errors.Join(s.discovers(), s.complete(from))
+	return errors.Join(s.checkDiscovery(), s.complete(from))
 }
 
 // imageDefaults holds the defaults of a container image. Every other file overrides it.

@@ -129,7 +129,7 @@ func TestSecretsComeFromFiles(t *testing.T) {
 	m.environment["WARREN_SECRET"], m.environment["WARREN_SECRET_FILE"] = "", ""
 	delete(m.environment, "WARREN_DEFAULT_USER_FILE")
 	if s, err := m.load(); err != nil || s.Node.First.User != "anna" || s.Node.First.Password != "geheim" {
-		t.Errorf("beside empty variables: %+v, %v", s.Node.First, err)
+		t.Errorf("with empty variables: %+v, %v", s.Node.First, err)
 	}
 	if _, err := (machine{}).load("--secret-file", "/nowhere"); !errors.Is(err, fs.ErrNotExist) {
 		t.Error(err)
@@ -196,7 +196,7 @@ func TestRabbitMQConfigKeysKeepTheirMeaning(t *testing.T) {
 				return []any{s.Node.HandshakeTimeout, s.Node.TLSTimeout, s.Node.InitialFrameMax}
 			}, []any{20 * time.Second, 7 * time.Second, uint32(4096)}},
 		{"who clients are that do not say", []string{"anonymous_login_user = a"}, func(s *Settings) any { return s.Node.Auth.AnonymousUser }, "a"},
-		{"memory that is told", []string{"total_memory_available_override_value = 2GB"}, func(s *Settings) any { return s.Node.MemoryTotal }, uint64(2e9)},
+		{"total memory override", []string{"total_memory_available_override_value = 2GB"}, func(s *Settings) any { return s.Node.MemoryTotal }, uint64(2e9)},
 		{"the HTTP API behind a proxy, for pages of elsewhere", []string{"management.path_prefix = /rabbit", "management.cors.allow_origins.1 = https://a", "management.cors.allow_origins.2 = https://b", "management.cors.max_age = 60"},
 			func(s *Settings) any { return s.Node.Management.Front },
 			management.Front{Prefix: "/rabbit", Origins: []string{"https://a", "https://b"}, MaxAge: time.Minute}},
@@ -265,7 +265,7 @@ func TestRabbitMQConfigKeysKeepTheirMeaning(t *testing.T) {
 		{"no metrics without TLS", []string{"prometheus.tcp.listener = none"}, func(s *Settings) any { return s.Node.Metrics }, ""},
 		{"samples of nodes", []string{"management.sample_retention_policies.global.hour = 60", "management.sample_retention_policies.global.minute = 5", "management.sample_retention_policies.global.86400 = 1200"},
 			func(s *Settings) any { return s.Node.Management.GlobalSamples }, stats.Retention{{Age: 60, Step: 5}, {Age: 3600, Step: 60}, {Age: 86400, Step: 1200}}},
-		{"samples of what nobody spoke of", []string{"management.sample_retention_policies.global.hour = 60"}, func(s *Settings) any { return s.Node.Management.BasicSamples }, observe.DefaultDetailed},
+		{"default for an unconfigured retention policy", []string{"management.sample_retention_policies.global.hour = 60"}, func(s *Settings) any { return s.Node.Management.BasicSamples }, observe.DefaultDetailed},
 		{"where metrics are", []string{"prometheus.path = /my/metrics", "prometheus.return_per_object_metrics = true"},
 			func(s *Settings) any { return []any{s.Node.MetricsPath, s.Node.MetricsPerObject} }, []any{"/my/metrics", true}},
 		{"tags", []string{"cluster_tags.region = eu", "cluster_tags.zone = 'a#'", "node_tags.role = spare"},
@@ -281,10 +281,10 @@ func TestRabbitMQConfigKeysKeepTheirMeaning(t *testing.T) {
 		{"a syslog server", []string{"log.syslog = true", "log.syslog.ip = 10.0.0.1", "log.syslog.port = 1514", "log.syslog.transport = tcp", "log.syslog.protocol = rfc5424",
 			"log.syslog.identity = orders", "log.syslog.facility = user", "log.syslog.level = warning", "log.syslog.formatter = json"},
 			func(s *Settings) any {
-				err := s.reachSyslog(&s.log.Syslog)
+				err := s.completeSyslog(&s.log.Syslog)
 				return []any{s.log.Syslog, s.log.InSyslog, err}
 			}, []any{logs.Syslog{Address: "10.0.0.1:1514", Network: "tcp", RFC5424: true, Identity: "orders", Facility: 1}, logs.Output{Level: slog.LevelWarn, JSON: true}, error(nil)}},
-		{"no syslog server", []string{"log.syslog.host = there"}, func(s *Settings) any { err := s.reachSyslog(&s.log.Syslog); return []any{s.log.Syslog.Address, err} }, []any{"", error(nil)}},
+		{"no syslog server", []string{"log.syslog.host = there"}, func(s *Settings) any { err := s.completeSyslog(&s.log.Syslog); return []any{s.log.Syslog.Address, err} }, []any{"", error(nil)}},
 		{"a syslog server over a socket", []string{"log.syslog = on", "log.syslog.host = /dev/log"}, func(s *Settings) any { return s.log.Syslog.Address }, "/dev/log"},
 		{"logins to the page", []string{"management.oauth_enabled = true", "management.oauth_client_id = page", "auth_oauth2.issuer = https://idp", "auth_oauth2.resource_server_id = rabbitmq",
 			"management.oauth_disable_basic_auth = false", "management.oauth_authorization_endpoint_params.audience = a"}, func(s *Settings) any { return []any{s.Node.Management.SignIn, s.Node.Management.Passwords} },

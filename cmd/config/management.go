@@ -89,10 +89,10 @@ const oldListener = "management.listener.port management.listener.ip management.
 // plainManagement returns the plain HTTP address. As in RabbitMQ, it is disabled if only a TLS listener is configured.
 func plainManagement(found []conf.Setting) string {
 	read := portAndIP("15672")
-	if tcp := below("management.tcp", found); len(tcp) > 0 {
+	if tcp := withPrefix("management.tcp", found); len(tcp) > 0 {
 		return read(tcp)
 	}
-	if old := below("management.listener", found); len(old) > 0 && !secured(old) {
+	if old := withPrefix("management.listener", found); len(old) > 0 && !secured(old) {
 		return read(old)
 	}
 	return "none"
@@ -101,10 +101,10 @@ func plainManagement(found []conf.Setting) string {
 // secureManagement returns the HTTPS address.
 func secureManagement(found []conf.Setting) string {
 	read := portAndIP("15671")
-	if own := below("management.ssl", found); len(own) > 0 {
+	if own := withPrefix("management.ssl", found); len(own) > 0 {
 		return read(own)
 	}
-	if old := below("management.listener", found); secured(old) {
+	if old := withPrefix("management.listener", found); secured(old) {
 		return read(old)
 	}
 	return "none"
@@ -115,10 +115,10 @@ func secured(old []conf.Setting) bool {
 	return slices.ContainsFunc(old, func(s conf.Setting) bool { return last(s.Key) == "ssl" && s.Value != "false" && s.Value != "off" })
 }
 
-// below returns the lines whose keys have the given prefix.
-func below(folder string, lines []conf.Setting) (found []conf.Setting) {
+// withPrefix returns the lines whose keys have the given prefix.
+func withPrefix(prefix string, lines []conf.Setting) (found []conf.Setting) {
 	for _, line := range lines {
-		if strings.HasPrefix(line.Key, folder+".") {
+		if strings.HasPrefix(line.Key, prefix+".") {
 			found = append(found, line)
 		}
 	}

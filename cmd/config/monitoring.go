@@ -47,7 +47,7 @@ var plainPath = regexp.MustCompile(`^(/[\w.~-]*[\w~-])+$`)
 
 // plainMetrics returns the plain HTTP address. As in RabbitMQ, it is disabled if only a TLS listener is configured.
 func plainMetrics(found []conf.Setting) string {
-	tcp := below("prometheus.tcp", found)
+	tcp := withPrefix("prometheus.tcp", found)
 	for _, s := range tcp {
 		if last(s.Key) == "listener" {
 			return s.Value

@@ -89,8 +89,8 @@ func (s *Settings) fromRabbitMQsPlugins(from conf.Sources) error {
 		files = []string{named}
 	case row.source == "default":
 		dirs := s.configDirs()
-		if s.files == "" && !slices.Contains(dirs, ownFolder) {
-			dirs = append(dirs, ownFolder, rabbitmqFolder)
+		if s.files == "" && !slices.Contains(dirs, warrenDir) {
+			dirs = append(dirs, warrenDir, rabbitmqDir)
 		}
 		for _, dir := range dirs {
 			files = append(files, filepath.Join(dir, enabledPlugins))

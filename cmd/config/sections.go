@@ -16,15 +16,15 @@ const (
 	loginServers   = "management.oauth_resource_servers."
 )
 
-// above returns the prefix of the global keys that correspond to a section prefix.
-func above(folder string) string { return folder[:strings.IndexByte(folder, '.')+1] }
+// globalPrefix returns the prefix of the global keys that correspond to a section prefix.
+func globalPrefix(prefix string) string { return prefix[:strings.IndexByte(prefix, '.')+1] }
 
 // keysIn returns the per-section form of the rows' keys, for those that RabbitMQ accepts in a section.
-func keysIn(folder string, rows []Setting) string {
+func keysIn(prefix string, rows []Setting) string {
 	var keys []string
 	for _, row := range rows {
 		for _, key := range row.patterns() {
-			if key = folder + "$." + strings.TrimPrefix(key, above(folder)); slices.Contains(conf.RabbitMQ(), key) {
+			if key = prefix + "$." + strings.TrimPrefix(key, globalPrefix(prefix)); slices.Contains(conf.RabbitMQ(), key) {
 				keys = append(keys, key)
 			}
 		}
@@ -37,21 +37,21 @@ func listed(text string) ([]conf.Setting, error) { return conf.Parse("", []byte(
 
 // entry holds the settings of one named section.
 type entry struct {
-	name, folder string         // folder is the key prefix, including the name
+	name, prefix string         // the key prefix includes the name
 	lines        []conf.Setting // keys are rewritten to their global form
 }
 
 // entries groups lines by section name, keeping the order of the names.
-func entries(folder string, lines []conf.Setting) (list []entry) {
+func entries(prefix string, lines []conf.Setting) (list []entry) {
 	for _, line := range lines {
-		rest := strings.TrimPrefix(line.Key, folder)
+		rest := strings.TrimPrefix(line.Key, prefix)
 		name := conf.Words(rest)[0]
 		written := strings.ReplaceAll(name, ".", `\.`) + "."
-		line.Key = above(folder) + strings.TrimPrefix(rest, written)
+		line.Key = globalPrefix(prefix) + strings.TrimPrefix(rest, written)
 		i := slices.IndexFunc(list, func(e entry) bool { return e.name == name })
 		if i < 0 {
 			i = len(list)
-			list = append(list, entry{name: name, folder: folder + written})
+			list = append(list, entry{name: name, prefix: prefix + written})
 		}
 		list[i].lines = append(list[i].lines, line)
 	}
@@ -63,7 +63,7 @@ func (e *entry) apply(rows []Setting) error {
 	var errs []error
 	for _, row := range rows {
 		if found := row.found(e.lines); len(found) > 0 {
-			key := e.folder + strings.TrimPrefix(found[0].Key, above(e.folder))
+			key := e.prefix + strings.TrimPrefix(found[0].Key, globalPrefix(e.prefix))
 			errs = append(errs, row.set(row.text(found), key, key))
 		}
 	}

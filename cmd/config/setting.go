@@ -81,7 +81,7 @@ func (s *Setting) mayBeInFile() bool { return s.Secret || s.InFile }
 // variableOf returns the environment variable that corresponds to a flag.
 func variableOf(flag string) string { return "WARREN_" + strings.ToUpper(keyOf(flag)) }
 
-// found returns the lines that match the setting, ordered by its keys and then by the words that match wildcards.
+// found returns the lines that match the setting, ordered by its keys and then by each line's last key segment.
 func (s *Setting) found(settings []conf.Setting) (found []conf.Setting) {
 	for _, key := range s.patterns() {
 		var some []conf.Setting
@@ -111,7 +111,7 @@ func last(key string) string {
 	return words[len(words)-1]
 }
 
-// items combines a list of values. A single word can replace the list, as in "listeners.tcp = none".
+// items combines a list of values. The value "none" replaces the list, as in "listeners.tcp = none".
 func items(found []conf.Setting) string {
 	var list []string
 	for _, s := range found {

@@ -56,7 +56,7 @@ type Settings struct {
 	clientID    auth.CertLogin // what an MQTT client ID must equal
 
 	logDir, logFile string
-	dataParent      string // of the data directory, where only that is told; "": data
+	dataParent      string // parent of the data directory, if only the parent is configured; default "data"
 
 	key encrypted.Key // decrypts values in configuration files
 
@@ -363,7 +363,7 @@ func verify(found []conf.Setting) string {
 	return how
 }
 
-// gossipPort is the default port of a seed that is given without one.
+// gossipPort is the default gossip port. It also applies to seeds derived from RabbitMQ node names.
 const gossipPort = "7946"
 
 // seeds converts RabbitMQ node names (rabbit@host) to gossip addresses.

@@ -16,7 +16,7 @@ func Machine() conf.Sources {
 	return conf.Sources{Read: os.ReadFile, Glob: files, Environment: os.LookupEnv, Variables: os.Environ}
 }
 
-// files returns the matches of a glob pattern, except directories.
+// files returns the regular files that match a glob pattern.
 func files(pattern string) ([]string, error) {
 	names, err := filepath.Glob(pattern)
 	return slices.DeleteFunc(names, func(name string) bool {
@@ -27,8 +27,8 @@ func files(pattern string) ([]string, error) {
 
 // The default configuration directories. RabbitMQ's is used only if Warren's contains no files.
 const (
-	ownFolder      = "/etc/warren"
-	rabbitmqFolder = "/etc/rabbitmq"
+	warrenDir   = "/etc/warren"
+	rabbitmqDir = "/etc/rabbitmq"
 )
 
 // configFiles finds the files to read, in order.
@@ -40,7 +40,7 @@ func configFiles(given string, from conf.Sources) ([]string, error) {
 	case "none":
 		return nil, nil
 	case "":
-		return usualFiles(from)
+		return defaultFiles(from)
 	}
 	if strings.Contains(given, ",") {
 		if found, err := named(given, from); err == nil { // the comma is part of a path
@@ -58,17 +58,17 @@ func configFiles(given string, from conf.Sources) ([]string, error) {
 	return all, nil
 }
 
-// usualFiles returns the files in the default directories, or those named by RabbitMQ's environment variables.
-func usualFiles(from conf.Sources) ([]string, error) {
+// defaultFiles returns the files in the default directories, or those named by RabbitMQ's environment variables.
+func defaultFiles(from conf.Sources) ([]string, error) {
 	main, mainGiven := from.Environment("RABBITMQ_CONFIG_FILE")
 	more, moreGiven := from.Environment("RABBITMQ_CONFIG_FILES")
 	if !mainGiven && !moreGiven {
-		own, err := pair(ownFolder+"/warren.conf", ownFolder+"/conf.d/*.conf", from)
+		own, err := pair(warrenDir+"/warren.conf", warrenDir+"/conf.d/*.conf", from)
 		if err != nil || len(own) > 0 {
 			return own, err
 		}
 	}
-	rest, err := from.Glob(rabbitmqFolder + "/conf.d/*.conf")
+	rest, err := from.Glob(rabbitmqDir + "/conf.d/*.conf")
 	if moreGiven {
 		rest, err = find(more, from, "", "/*")
 	}
@@ -76,7 +76,7 @@ func usualFiles(from conf.Sources) ([]string, error) {
 		return nil, err
 	}
 	if !mainGiven {
-		first, err := from.Glob(rabbitmqFolder + "/rabbitmq.conf")
+		first, err := from.Glob(rabbitmqDir + "/rabbitmq.conf")
 		return slices.Compact(append(first, rest...)), err
 	}
 	first, err := named(main, from)
@@ -118,13 +118,13 @@ func (s *Settings) configDirs() (dirs []string) {
 
 // warnOfUnread warns about existing RabbitMQ files that Warren ignores, because the operator may rely on them.
 func (s *Settings) warnOfUnread(from conf.Sources) error {
-	folders := s.configDirs()
-	if len(folders) == 0 && s.files == "" {
-		folders = []string{rabbitmqFolder}
+	dirs := s.configDirs()
+	if len(dirs) == 0 && s.files == "" {
+		dirs = []string{rabbitmqDir}
 	}
-	for _, folder := range folders {
+	for _, dir := range dirs {
 		for _, file := range unread {
-			found, err := from.Glob(conf.Literal(filepath.Join(folder, file.name)))
+			found, err := from.Glob(conf.Literal(filepath.Join(dir, file.name)))
 			if err != nil {
 				return err
 			}

@@ -166,7 +166,7 @@ func someOrNil(s string) ([]string, error) {
 }
 
 // readKeys loads a provider's signing key files.
-func (p *tokenProvider) readKeys(folder string, from conf.Sources) error {
+func (p *tokenProvider) readKeys(prefix string, from conf.Sources) error {
 	var errs []error
 	for id, file := range p.signingKeys {
 		text, err := from.Read(file)
@@ -175,7 +175,7 @@ func (p *tokenProvider) readKeys(folder string, from conf.Sources) error {
 			key, err = oauth2.ParseKey(tlsfiles.DecodeText(text))
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("%ssigning_keys.%s: %s: %w", folder, id, file, err))
+			errs = append(errs, fmt.Errorf("%ssigning_keys.%s: %s: %w", prefix, id, file, err))
 			continue
 		}
 		if p.Keys == nil {
@@ -193,15 +193,15 @@ func (s *Settings) completeTokens(from conf.Sources) error {
 	auth := &s.Node.Auth
 	auth.OAuth2.Providers, auth.ProviderTLS = make(map[string]oauth2.Provider), make(map[string]tlsfiles.Client)
 	var errs []error
-	add := func(name, folder string, p *tokenProvider) {
-		errs = append(errs, p.readKeys(folder, from))
+	add := func(name, prefix string, p *tokenProvider) {
+		errs = append(errs, p.readKeys(prefix, from))
 		auth.OAuth2.Providers[name], auth.ProviderTLS[name] = p.Provider, p.tls
 	}
 	add("", "auth_oauth2.", &s.provider)
 	for _, one := range entries(tokenProviders, s.providers) {
 		p := new(tokenProvider)
 		errs = append(errs, one.apply(p.rows()))
-		add(one.name, one.folder, p)
+		add(one.name, one.prefix, p)
 	}
 	s.server.NoScopePrefix = s.server.ScopePrefix == "" && s.isSet("oauth2-scope-prefix")
 	if s.server.ID != "" {

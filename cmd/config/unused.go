@@ -21,7 +21,7 @@ func recordLookups(from conf.Sources, used map[string]bool) conf.Sources {
 // warnOfUnusedVariables names each RABBITMQ_* variable that was not read. It never prints a value,
 // which may be a secret.
 func (s *Settings) warnOfUnusedVariables(from conf.Sources, used map[string]bool) {
-	names := idleVariables()
+	names := ignoredVariables()
 	if from.Variables != nil {
 		for _, entry := range slices.Sorted(slices.Values(from.Variables())) {
 			if name, _, _ := strings.Cut(entry, "="); strings.HasPrefix(name, "RABBITMQ_") && !slices.Contains(names, name) {
@@ -39,8 +39,8 @@ func (s *Settings) warnOfUnusedVariables(from conf.Sources, used map[string]bool
 	}
 }
 
-// idleVariables returns the environment variables of RabbitMQ and its image that have no effect in Warren.
-func idleVariables() []string {
+// ignoredVariables returns the environment variables of RabbitMQ and its image that have no effect in Warren.
+func ignoredVariables() []string {
 	names := strings.Fields(`ADVANCED_CONFIG_FILE CONF_ENV_FILE DIST_PORT FEATURE_FLAGS FEATURE_FLAGS_FILE
 		KEEP_PID_FILE_ON_EXIT LOAD_DEFINITIONS MOTD_FILE PLUGINS_DIR PLUGINS_EXPAND_DIR QUORUM_DIR SERVER_ADDITIONAL_ERL_ARGS SERVER_ERL_ARGS
 		USE_LONGNAME VM_MEMORY_HIGH_WATERMARK`)

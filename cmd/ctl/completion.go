@@ -98,7 +98,7 @@ func (t *Tool) known(kind string, c *command, begun string) []string {
 	return names
 }
 
-// manyNames returns the names with the prefix begun. If there are too many, it returns the first and last in sort
+// manyNames returns the names with the prefix begun. If there are too many, it returns the first and last 100 in sort
 // order. Their common prefix, which the shell completes to, equals that of all the names.
 func manyNames(ctx context.Context, node *control.Client, path, begun string) (names []string) {
 	query := url.Values{

@@ -64,7 +64,7 @@ func limitCommands() []*command {
 	}
 }
 
-// setLimits sets the limits in a JSON document, and clears the limits that it omits.
+// setLimits applies the limits from a JSON document, and clears the limits that it omits.
 func (c *call) setLimits(document, kind, of string, all []string, missing error) error {
 	limits, err := parseObject(document)
 	if err != nil {

@@ -390,7 +390,7 @@ func requeueMessages() *command {
 	}
 }
 
-// confirm prompts on the terminal unless yes is true. Without a terminal, yes is required.
+// confirm prompts on the terminal unless yes is true or this is a dry run. It fails if it cannot prompt.
 func (c *call) confirm(yes bool, question string, args ...any) error {
 	if yes || c.dryRun {
 		return nil

@@ -114,7 +114,7 @@ func FuzzTerm(f *testing.F) {
 			t.Fatalf("% x is %q, and came back as %q", in, term.Text, back.Text)
 		}
 		if _, ok := decodeTerm(append(slices.Clip(in), 0)); ok {
-			t.Fatalf("% x is taken with a byte after it", in)
+			t.Fatalf("% x was accepted with a trailing byte", in)
 		}
 	})
 }

@@ -65,7 +65,7 @@ type Logs struct {
 
 	console bool // whether the console is an output
 
-	categories map[string]slog.Level // a read-only copy of Config.Categories
+	categories map[string]slog.Level // shared with Config.Categories; read-only
 }
 
 // sink is the state of one log destination, shared by all loggers.

@@ -32,7 +32,7 @@ func TestSetLevelOverridesOutputLevels(t *testing.T) {
 	}
 	logger.Error("fourth")
 	if err := l.SetLevel("loud"); err == nil {
-		t.Error("a level that is none was set")
+		t.Error("an invalid level was accepted")
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)

@@ -41,10 +41,10 @@ func TestTheNewestLinesAreRemembered(t *testing.T) {
 		logger.Warn(long)
 	}
 	if lines, ever := l.Recent(0, 100); len(lines) != 3 || ever != 12 || l.recent.lines.Bytes() > recentBytes {
-		t.Errorf("%d lines of %d bytes are kept, %d ever", len(lines), l.recent.lines.Bytes(), ever)
+		t.Errorf("kept %d lines (%d bytes) out of %d", len(lines), l.recent.lines.Bytes(), ever)
 	}
 	logger.Warn(long + long + long + long)
 	if lines, _ := l.Recent(0, 100); len(lines) != 1 {
-		t.Errorf("%d lines beside one that is longer than all may be", len(lines))
+		t.Errorf("%d lines kept after a line that exceeds the buffer size", len(lines))
 	}
 }

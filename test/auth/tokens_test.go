@@ -78,7 +78,7 @@ func TestB11SigningKeyRotation(t *testing.T) {
 		t.Errorf("after the rotation: %v", err)
 	}
 	if err := declare(conn, "bob-1"); err == nil {
-		t.Error("a scope of her own grants another's")
+		t.Error("a user-specific scope grants access to another user's resource")
 	}
 	other, err := dial(p.Token(time.Hour))
 	if err != nil {
@@ -87,7 +87,7 @@ func TestB11SigningKeyRotation(t *testing.T) {
 	other.Close()
 	if late, err := dial(old); err == nil {
 		late.Close()
-		t.Error("a token of the withdrawn key is taken")
+		t.Error("a token signed with the retired key was accepted")
 	}
 	if err := conn.UpdateSecret(p.Token(time.Hour), "renewed"); err != nil {
 		t.Fatal(err)
@@ -105,7 +105,7 @@ func TestB11SigningKeyRotation(t *testing.T) {
 			t.Errorf("closed with %v", told)
 		}
 	case <-time.After(time.Minute):
-		t.Error("the token has ended, and the connection goes on")
+		t.Error("the connection is still open after the token expired")
 	}
 }
 
@@ -172,6 +172,6 @@ func TestAuthorizationCodeLogin(t *testing.T) {
 		t.Errorf("%d %+v", code, who)
 	}
 	if code := ask(http.MethodPost, "api/login", trade, "", &in); code != http.StatusUnauthorized {
-		t.Errorf("a code that was used is answered with %d", code)
+		t.Errorf("reusing a code returned status %d", code)
 	}
 }

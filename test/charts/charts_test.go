@@ -154,7 +154,7 @@ func TestServicesSelectOnlyBrokerPods(t *testing.T) {
 	}
 	for _, s := range services {
 		if !matches(s.Spec.Selector, set.Spec.Template.Labels) {
-			t.Errorf("Service %s does not lead to the nodes", s.Name)
+			t.Errorf("Service %s does not select the nodes", s.Name)
 		}
 		for _, p := range s.Spec.Ports {
 			if !ports[p.TargetPort.String()] {
@@ -163,7 +163,7 @@ func TestServicesSelectOnlyBrokerPods(t *testing.T) {
 		}
 		for _, pod := range others {
 			if matches(s.Spec.Selector, pod.Labels) {
-				t.Errorf("Service %s leads to pod %s, too", s.Name, pod.Name)
+				t.Errorf("Service %s also selects pod %s", s.Name, pod.Name)
 			}
 		}
 	}
@@ -192,7 +192,7 @@ func TestPerNodeServices(t *testing.T) {
 		labels := maps.Clone(set.Spec.Template.Labels)
 		labels[apps.StatefulSetPodNameLabel] = pod
 		if !matches(s.Spec.Selector, labels) || matches(s.Spec.Selector, set.Spec.Template.Labels) {
-			t.Errorf("Service %s does not lead to that node alone: %v", pod, s.Spec.Selector)
+			t.Errorf("Service %s does not select only its node: %v", pod, s.Spec.Selector)
 		}
 		if want := services[set.Name].Spec.Ports; !reflect.DeepEqual(s.Spec.Ports, want) {
 			t.Errorf("Service %s has ports %v, want %v", pod, s.Spec.Ports, want)
@@ -323,6 +323,6 @@ func TestPlainManifests(t *testing.T) {
 		}
 	}
 	if read(t, plain) != want {
-		t.Errorf("%s is not what the chart makes: make manifests", plain)
+		t.Errorf("%s differs from the rendered chart; run make manifests", plain)
 	}
 }

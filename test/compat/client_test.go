@@ -95,7 +95,7 @@ func (c *client) eventually(what string, so func() bool) {
 		select {
 		case <-tick.C:
 		case <-end:
-			c.Fatalf("never so: %s", what)
+			c.Fatalf("timed out waiting for: %s", what)
 		}
 	}
 }

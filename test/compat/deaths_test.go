@@ -39,7 +39,7 @@ func TestDeadLettersAreNotLost(t *testing.T) {
 
 // killedLeader kills the leader in the middle of rejects, and starts it again.
 func killedLeader(c *client, s *cluster.Set) {
-	dying, dead := c.mortal("rejected", nil)
+	dying, dead := c.declareWithDLQ("rejected", nil)
 	c.fill(dying)
 	for i, d := 0, c.consume(c.there(), dying, 50); i < letters; i++ {
 		m := c.next(d)
@@ -55,7 +55,7 @@ func killedLeader(c *client, s *cluster.Set) {
 // killedFailures kills the leader while messages are redelivered up to their delivery limit. Each must fail exactly
 // three times.
 func killedFailures(c *client, s *cluster.Set) {
-	dying, dead := c.mortal("delivery_limit", amqp.Table{"x-delivery-limit": 2})
+	dying, dead := c.declareWithDLQ("delivery_limit", amqp.Table{"x-delivery-limit": 2})
 	c.fill(dying)
 	failing := c.there()
 	d := c.consume(failing, dying, 50)
@@ -87,7 +87,7 @@ func killedFailures(c *client, s *cluster.Set) {
 // killedDeaths tests dead-lettering that needs no consumer. It kills the leader when the first message reaches the
 // target.
 func killedDeaths(c *client, s *cluster.Set, reason string, args amqp.Table, deaths int) {
-	dying, dead := c.mortal(reason, args)
+	dying, dead := c.declareWithDLQ(reason, args)
 	watching := c.there()
 	first := c.consume(watching, dead, 1)
 	last := c.send(dying)
@@ -99,8 +99,8 @@ func killedDeaths(c *client, s *cluster.Set, reason string, args amqp.Table, dea
 	c.must(s.Start(c.Context()))
 }
 
-// mortal declares a queue led by the first node, and its dead-letter queue.
-func (c *client) mortal(reason string, args amqp.Table) (dying, dead string) {
+// declareWithDLQ declares a queue led by the first node, and its dead-letter queue.
+func (c *client) declareWithDLQ(reason string, args amqp.Table) (dying, dead string) {
 	c.Helper()
 	dying, dead = "dying-"+reason, "dead-"+reason
 	all := amqp.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead}
@@ -182,5 +182,5 @@ func (c *client) all(q, reason string, n int) {
 	for _, times := range seen {
 		again += times - 1
 	}
-	c.Logf("%s: %d arrived, %d of them again", q, n, again)
+	c.Logf("%s: %d arrived, including %d duplicates", q, n, again)
 }

@@ -77,7 +77,7 @@ func TestRabbitMQImportsWarrenDefinitions(t *testing.T) {
 	}
 	want, got := things(t, exported), things(t, other.definitions())
 	if len(want) < len(defined) {
-		t.Errorf("only %d things are exported", len(want))
+		t.Errorf("only %d objects were exported", len(want))
 	}
 	for thing := range want {
 		if !got[thing] {

@@ -12,11 +12,11 @@ import (
 // The test runs operator.sh in a network namespace, where ports 5672 and 15672 are always free.
 func TestTheOperatorsTutorial(t *testing.T) {
 	if rabbit() {
-		t.Skip("RabbitMQ's tools want its own folders")
+		t.Skip("RabbitMQ's tools need its system directories")
 	}
 	alone := []string{"unshare", "--net", "--map-root-user"}
 	if out, err := exec.Command(alone[0], append(alone[1:], "true")...).CombinedOutput(); err != nil {
-		t.Skipf("nobody may make a network here: %s", out)
+		t.Skipf("cannot create a network namespace: %s", out)
 	}
 	root, err := cluster.Root()
 	if err != nil {

@@ -86,13 +86,13 @@ var otherMembers = map[string]string{
 	"message_bytes_ram":           "likewise",
 }
 
-// ofTheMoment matches fields whose values depend on the node or the time.
-var ofTheMoment = regexp.MustCompile(`(^|\.)(node|leader|members\[\]|online\[\]|open_files|memory|consumer_capacity|consumer_utilisation|rate|channel_details\..*)$`)
+// volatileFields matches fields whose values depend on the node or the time.
+var volatileFields = regexp.MustCompile(`(^|\.)(node|leader|members\[\]|online\[\]|open_files|memory|consumer_capacity|consumer_utilisation|rate|channel_details\..*)$`)
 
 // compareMembers calls differ for each field that is missing on one side or has a different type or value. Values of
-// fields that match ofTheMoment are ignored.
+// fields that match volatileFields are ignored.
 func compareMembers(path string, theirs, ours any, differ func(member, theirs, ours string)) {
-	if ofTheMoment.MatchString(path) {
+	if volatileFields.MatchString(path) {
 		if reflect.TypeOf(theirs) != reflect.TypeOf(ours) {
 			differ(path, fmt.Sprintf("%T", theirs), fmt.Sprintf("%T", ours))
 		}

@@ -28,8 +28,8 @@ var foreign = map[string]string{
 
 const (
 	insideLimit = 4 * time.Minute
-	// lastWords is how long to wait for the output of a killed process.
-	lastWords = 5 * time.Second
+	// outputDelay is how long to wait for the output of a killed process.
+	outputDelay = 5 * time.Second
 )
 
 // inNamespace is the environment variable that marks a process as running in its own network namespace.
@@ -53,7 +53,7 @@ func TestRabbitHole(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), insideLimit)
 	defer cancel()
 	inside := exec.CommandContext(ctx, os.Args[0], "-test.run=^TestRabbitHole$", "-test.v", "-test.timeout=3m")
-	inside.WaitDelay = lastWords
+	inside.WaitDelay = outputDelay
 	inside.Env = append(os.Environ(), inNamespace+"="+program, "WARREN_BIN="+bin)
 	inside.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
 	out, err := inside.CombinedOutput()
@@ -106,7 +106,7 @@ func rabbitHoleInside(t *testing.T) {
 	ctx, cancel = context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	run := exec.CommandContext(ctx, os.Getenv(inNamespace), "-ginkgo.no-color", "-ginkgo.json-report="+report)
-	run.Dir, run.WaitDelay = t.TempDir(), lastWords
+	run.Dir, run.WaitDelay = t.TempDir(), outputDelay
 	out, _ := run.CombinedOutput() // it fails when one of its tests does; the report says which
 	judge(t, report, out)
 }

@@ -260,7 +260,7 @@ func (b *asked) try(user, method, path, body string) (cell byte, let string) {
 	case refused:
 		return cell, ""
 	case code == http.StatusUnauthorized:
-		b.Errorf("%s %s as %q is refused as nothing is: %s", method, path, user, told)
+		b.Errorf("%s %s as %q: unrecognized refusal: %s", method, path, user, told)
 	case string(answer) == "[]":
 		return '0', fmt.Sprint(code)
 	}
@@ -324,7 +324,7 @@ func rights(t *testing.T, file string) map[string]string {
 		}
 		i := strings.LastIndex(line, "  ")
 		if _, twice := rows[line[i+2:]]; twice {
-			t.Errorf("%s: %q stands there twice", file, line)
+			t.Errorf("%s: duplicate %q", file, line)
 		}
 		rows[line[i+2:]] = line[:i]
 	}
@@ -360,13 +360,13 @@ func TestRoutesMatchTheAuthorizationMatrix(t *testing.T) {
 	}
 	for line := range requests {
 		if !slices.Contains(routes, line) {
-			t.Errorf("%s is tried, and not served", line)
+			t.Errorf("%s has a test request but no route", line)
 		}
 	}
 	want := rights(t, recordedRights)
 	for line, row := range rights(t, ownRights) {
 		if want[line] == row {
-			t.Errorf("%s is in RabbitMQ as %s has it, too", line, ownRights)
+			t.Errorf("%s: the override in %s is the same as RabbitMQ's result", line, ownRights)
 		}
 		want[line] = row
 	}
@@ -386,6 +386,6 @@ func TestRoutesMatchTheAuthorizationMatrix(t *testing.T) {
 		t.Errorf("%s is not served", line)
 	}
 	if !slices.Equal(strangers, open) {
-		t.Errorf("strangers are let at\n%q, want\n%q", strangers, open)
+		t.Errorf("unauthenticated clients can access\n%q, want\n%q", strangers, open)
 	}
 }

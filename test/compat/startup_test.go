@@ -19,7 +19,7 @@ import (
 // An operator's mistake must produce one clear error line and exit code 1.
 func TestRefusalsToStart(t *testing.T) {
 	if rabbit() {
-		t.Skip("RabbitMQ has lines of its own")
+		t.Skip("RabbitMQ prints different messages")
 	}
 	tests := []struct {
 		name string
@@ -53,7 +53,7 @@ func TestRefusalsToStart(t *testing.T) {
 			return []string{"--data", w.Nodes[0].Dir}, []string{w.Nodes[0].Dir, "in use by another process"}
 		}},
 		{"a folder of a newer version", func(t *testing.T) ([]string, []string) {
-			return []string{"--data", newerFolder(t)}, []string{"newer version"}
+			return []string{"--data", newerDataDir(t)}, []string{"newer version"}
 		}},
 		{"an unknown flag", func(*testing.T) ([]string, []string) {
 			return []string{"--lisen", "x"}, []string{"--lisen"}
@@ -113,13 +113,13 @@ func start(t *testing.T, args []string) (code int, out string) {
 	var buf bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &buf, &buf
 	if err := cmd.Run(); err == nil {
-		t.Fatalf("it started and ended well:\n%s", buf.String())
+		t.Fatalf("the node started and exited without an error:\n%s", buf.String())
 	}
 	return cmd.ProcessState.ExitCode(), buf.String()
 }
 
-// newerFolder returns a data directory marked with a newer format version.
-func newerFolder(t *testing.T) string {
+// newerDataDir returns a data directory marked with a newer format version.
+func newerDataDir(t *testing.T) string {
 	t.Helper()
 	w, err := cluster.Run(limit(t, 30*time.Second), cluster.Options{Size: 1})
 	if err != nil {

@@ -31,7 +31,7 @@ func engine(t *testing.T) {
 		if *required {
 			t.Fatal(err)
 		}
-		t.Skip("no Docker engine can be had: ", err)
+		t.Skip("no Docker engine is available: ", err)
 	}
 }
 

@@ -30,7 +30,7 @@ func TestOnlyOneServiceBuildsTheSharedImage(t *testing.T) {
 		}
 	}
 	if len(builders) != 1 {
-		t.Fatalf("%v build an image, want one alone", builders)
+		t.Fatalf("%v build an image, want exactly one service", builders)
 	}
 	builder, users := builders[0], 0
 	for name, s := range all {

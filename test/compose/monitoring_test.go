@@ -65,14 +65,14 @@ func TestMonitoringFindsItsFilesAndTheNodes(t *testing.T) {
 		want = append(want, node+metricsPort)
 	}
 	if len(prometheus.Scrape) != 1 || len(prometheus.Scrape[0].Static) != 1 || !slices.Equal(prometheus.Scrape[0].Static[0].Targets, want) {
-		t.Errorf("Prometheus asks %+v, want %v", prometheus.Scrape, want)
+		t.Errorf("Prometheus scrapes %+v, want %v", prometheus.Scrape, want)
 	}
 
 	const provisioning = "/etc/grafana/provisioning/"
 	var sources struct{ Datasources []struct{ Type, URL string } }
 	read(t, at("grafana", provisioning+"datasources/prometheus.yml"), &sources)
 	if len(sources.Datasources) != 1 || sources.Datasources[0].URL != "http://prometheus:9090" || sources.Datasources[0].Type != "prometheus" {
-		t.Errorf("Grafana asks %+v", sources.Datasources)
+		t.Errorf("Grafana queries %+v", sources.Datasources)
 	}
 	var dashboards struct {
 		Providers []struct{ Options struct{ Path string } }

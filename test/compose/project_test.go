@@ -129,11 +129,11 @@ func (p *project) manages(ctx context.Context, t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	anew := http.Client{Timeout: pageLimit, Transport: &http.Transport{DisableKeepAlives: true}} // each new connection may reach another node
+	freshClient := http.Client{Timeout: pageLimit, Transport: &http.Transport{DisableKeepAlives: true}} // each new connection may reach another node
 	again := time.NewTicker(100 * time.Millisecond)
 	defer again.Stop()
 	for {
-		answer, err := anew.Do(request)
+		answer, err := freshClient.Do(request)
 		if err == nil {
 			answer.Body.Close()
 			if answer.StatusCode == http.StatusOK {

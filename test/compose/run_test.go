@@ -39,7 +39,7 @@ func TestANodeRunsFromTheImage(t *testing.T) {
 	}
 	tool("await_startup", "-t", "60")
 	if process := strings.Fields(p.must(ctx, t, "docker", "top", p.name, "-eo", "pid,uid,gid")); len(process) != 6 || process[4] != "999" || process[5] != "999" {
-		t.Errorf("there runs %v, want one process of user 999", process) // the first line is the column header
+		t.Errorf("processes: %v, want one owned by user 999", process) // the first line is the column header
 	}
 	p.healthy(ctx, t)
 	tool("declare_queue", "kept")

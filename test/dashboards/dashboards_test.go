@@ -94,7 +94,7 @@ func TestEveryAlertIsExplained(t *testing.T) {
 		delete(explained, a.Name)
 	}
 	for name := range explained {
-		t.Errorf("%s explains %s, which is no alert", document, name)
+		t.Errorf("%s documents unknown alert %s", document, name)
 	}
 }
 

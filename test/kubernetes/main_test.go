@@ -72,6 +72,6 @@ func cluster(t *testing.T) {
 	case *required:
 		t.Fatal(impossible)
 	default:
-		t.Skip("no Kubernetes can run: ", strings.TrimSpace(impossible.Error()))
+		t.Skip("cannot run Kubernetes: ", strings.TrimSpace(impossible.Error()))
 	}
 }

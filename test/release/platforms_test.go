@@ -48,7 +48,7 @@ func TestOtherPlatforms(t *testing.T) {
 			}
 			forLinux(t, program, processor)
 			debian(t, debianPackage(made, processor), processor)
-			t.Run("joins others", func(t *testing.T) { joins(t, runnable(t, program, processor)) })
+			t.Run("joins a cluster", func(t *testing.T) { joins(t, runnable(t, program, processor)) })
 		})
 	}
 }
@@ -64,7 +64,7 @@ func forLinux(t *testing.T, program, processor string) {
 		t.Errorf("it is for %v, want %v", f.Machine, want)
 	}
 	if slices.ContainsFunc(f.Progs, func(p *elf.Prog) bool { return p.Type == elf.PT_INTERP }) {
-		t.Error("it wants libraries")
+		t.Error("the binary is dynamically linked")
 	}
 }
 
@@ -131,7 +131,7 @@ func joins(t *testing.T, program string) {
 	if err := w.AwaitWhole(ctx); err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("whole after %.1f s", time.Since(begin).Seconds())
+	t.Logf("all nodes joined after %.1f s", time.Since(begin).Seconds())
 	const queue, messages = "orders", 100
 	at := channel(t, other)
 	if _, err := at.QueueDeclare(queue, true, false, false, false, nil); err != nil {

@@ -39,7 +39,7 @@ func TestRelease(t *testing.T) {
 	if t.Failed() {
 		return
 	}
-	t.Run("two are equal byte for byte", func(t *testing.T) { equal(t, made[0], made[1]) })
+	t.Run("reproducible", func(t *testing.T) { equal(t, made[0], made[1]) })
 	t.Run("checksums", func(t *testing.T) { command(t, made[0], "sha256sum", "--check", "--strict", "SHA256SUMS") })
 	t.Run("archive", func(t *testing.T) {
 		command(t, unpacked(t, made[0], "linux/"+runtime.GOARCH), "./warrenctl", "version")
@@ -52,14 +52,14 @@ func TestRelease(t *testing.T) {
 		command(t, root, "dpkg-deb", "-x", pkg, root)
 		installed(t, filepath.Join(root, "usr/bin"))
 	})
-	t.Run("its way on a machine", func(t *testing.T) { onACopy(t, "lifecycle.sh", pkg) })
-	t.Run("its service", func(t *testing.T) { onACopy(t, "service.sh", pkg) })
+	t.Run("package lifecycle", func(t *testing.T) { onACopy(t, "lifecycle.sh", pkg) })
+	t.Run("systemd service", func(t *testing.T) { onACopy(t, "service.sh", pkg) })
 }
 
 // onACopy runs a script that tests pkg on a copy of this machine's file system.
 func onACopy(t *testing.T, script, pkg string) {
 	if out, err := exec.Command("unshare", "--mount", "true").CombinedOutput(); err != nil {
-		t.Skipf("nobody may mount anything here: %v %s", err, out)
+		t.Skipf("cannot create a mount namespace: %v %s", err, out)
 	}
 	command(t, ".", "unshare", "--mount", "sh", script, pkg, t.TempDir())
 }
@@ -166,7 +166,7 @@ func materials(t *testing.T, made, platform string) {
 	slices.Sort(want)
 	slices.Sort(got)
 	if want = slices.Compact(want); !slices.Equal(got, want) {
-		t.Errorf("it names\n%v\nand the program has\n%v", got, want)
+		t.Errorf("the SBOM lists\n%v\nbut the binary contains\n%v", got, want)
 	}
 }
 
@@ -182,7 +182,7 @@ func debian(t *testing.T, file, processor string) {
 	}
 	command(t, root, "dpkg-deb", "-x", file, root)
 	if out := command(t, root, runnable(t, filepath.Join(root, "usr/lib/warren/bin/rabbitmqctl"), processor), "version"); !strings.HasPrefix(out, "4.") {
-		t.Errorf("rabbitmqctl version: %q, want that of the RabbitMQ that Warren is like", out)
+		t.Errorf("rabbitmqctl version: %q, want the compatible RabbitMQ version", out)
 	}
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.Type().IsRegular() {

@@ -59,6 +59,6 @@ func TestCancelKillsTheProgramAndItsChildren(t *testing.T) {
 	}
 	cancel()
 	if _, err := p.Wait(); err == nil { // Wait also waits for the child to close the pipe
-		t.Error("a killed program is no error")
+		t.Error("no error for a killed program")
 	}
 }

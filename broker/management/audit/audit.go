@@ -23,7 +23,8 @@ func Change(c *topology.Change) (what string, attrs []any) {
 	case topology.QueueRemoved:
 		return "queue.deleted", []any{"vhost", c.Queue.VHost, "queue", c.Queue.Name}
 	case topology.ExchangeAdded:
-		return "exchange.created", []any{"vhost", c.Exchange.VHost, "exchange", c.Exchange.Name, "type", c.Exchange.Type, "durable", c.Exchange.Durable, "arguments", c.Exchange.Arguments}
+		return "exchange.created", []any{"vhost", c.Exchange.VHost, "exchange", c.Exchange.Name, "type", c.Exchange.Type,
+			"durable", c.Exchange.Durable, "arguments", c.Exchange.Arguments}
 	case topology.ExchangeRemoved:
 		return "exchange.deleted", []any{"vhost", c.Exchange.VHost, "exchange", c.Exchange.Name}
 	case topology.BindingAdded:

@@ -37,7 +37,8 @@ func (i *importer) user(ctx context.Context, e entry) error {
 	}
 	algorithm := cmp.Or(u.HashingAlgorithm, auth.SHA256)
 	if size, salted := saltedHashBytes[algorithm]; salted && len(u.PasswordHash) > 0 && len(u.PasswordHash) != size {
-		i.warn(e, fmt.Sprintf("no password matches this hash: it has %d bytes, but %s needs %d; set a password with change_password", len(u.PasswordHash), algorithm, size))
+		i.warn(e, fmt.Sprintf("no password matches this hash: it has %d bytes, but %s needs %d; set a password with change_password",
+			len(u.PasswordHash), algorithm, size))
 	}
 	if !known || !sameUser(&old, &u, e.Object) {
 		if err := i.cfg.Users.PutUser(ctx, u); err != nil {

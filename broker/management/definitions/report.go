@@ -93,7 +93,8 @@ func (i *importer) fail(e entry, reason string) {
 	switch vhost := i.vhostOf(e); {
 	case e.category == "topic_permissions":
 		i.failed[objectID{e.category, vhost, e.String("user")}], i.report.LostRestriction = true, true
-	case e.category == "parameters" && (e.Object == nil || e.String("component") == spec.OperatorPolicyComponent || e.String("component") == spec.VHostLimitsComponent): // an unreadable list or entry may hold limits
+	case e.category == "parameters" && (e.Object == nil || // an unreadable list or entry may hold limits
+		e.String("component") == spec.OperatorPolicyComponent || e.String("component") == spec.VHostLimitsComponent):
 		i.failed[objectID{kind: "limits", vhost: vhost}], i.report.LostRestriction = true, true
 	default:
 		i.failed[objectID{e.category, vhost, e.String("name")}] = true
@@ -154,7 +155,8 @@ func (i *importer) title(e entry) (title string) {
 	case e.Object == nil && e.index < 0:
 		return e.category
 	case e.category == "bindings" && e.String("destination") != "":
-		title = fmt.Sprintf("binding from %q to %s %q with key %q", e.String("source"), cmp.Or(e.String("destination_type"), "queue"), e.String("destination"), e.String("routing_key"))
+		title = fmt.Sprintf("binding from %q to %s %q with key %q",
+			e.String("source"), cmp.Or(e.String("destination_type"), "queue"), e.String("destination"), e.String("routing_key"))
 	case e.category == "permissions" && e.String("user") != "":
 		title = fmt.Sprintf("permissions of user %q", e.String("user"))
 	case e.category == "topic_permissions" && e.String("user") != "":

@@ -15,8 +15,8 @@ import (
 	"testing"
 )
 
-// mostPacked is the maximum compressed size of the UI.
-const mostPacked = 110_000
+// maxCompressedBytes is the maximum compressed size of the UI.
+const maxCompressedBytes = 110_000
 
 func get(t *testing.T, h http.Handler, target string) *http.Response {
 	t.Helper()
@@ -62,7 +62,7 @@ func TestNoAssetIsMissingOrUnreferenced(t *testing.T) {
 	follow("")
 	for name := range h.files {
 		if !seen[h.folder+"/"+name] && name != "vendor/checksums.txt" {
-			t.Errorf("%s is served and nothing asks for it", name)
+			t.Errorf("%s is served but never referenced", name)
 		}
 	}
 }
@@ -74,8 +74,8 @@ func TestUIStaysWithinItsSizeLimit(t *testing.T) {
 		total += len(f.packed)
 	}
 	t.Logf("%d bytes, packed", total)
-	if total > mostPacked {
-		t.Errorf("a browser loads %d bytes, more than %d", total, mostPacked)
+	if total > maxCompressedBytes {
+		t.Errorf("a browser loads %d bytes, more than %d", total, maxCompressedBytes)
 	}
 }
 
@@ -141,11 +141,11 @@ func TestVendoredLibrariesMatchTheirChecksums(t *testing.T) {
 			continue
 		}
 		if sum := sha256.Sum256(bytes.TrimSuffix(b, []byte(exported))); want != "" && hex.EncodeToString(sum[:]) != want {
-			t.Errorf("%s is not what its package has", f.Name())
+			t.Errorf("%s differs from upstream", f.Name())
 		}
 		delete(listed, f.Name())
 	}
 	for name := range listed {
-		t.Errorf("%s is listed and not there", name)
+		t.Errorf("%s is listed but missing", name)
 	}
 }

@@ -43,8 +43,8 @@ func connectionBlocked(c *client) {
 	c.drop(ch, q)
 }
 
-// life is the client state that survives reconnections.
-type life struct {
+// recoveryState is the client state that survives reconnections.
+type recoveryState struct {
 	queue          string
 	sent, lost     int
 	confirmed, got map[string]bool
@@ -53,9 +53,9 @@ type life struct {
 // total is the minimum number of messages that must be confirmed.
 const total = 300
 
-func (l *life) enough() bool { return l.lost > 0 && len(l.confirmed) >= total }
+func (l *recoveryState) enough() bool { return l.lost > 0 && len(l.confirmed) >= total }
 
-func (l *life) complete() bool {
+func (l *recoveryState) complete() bool {
 	for m := range l.confirmed {
 		if !l.got[m] {
 			return false
@@ -68,7 +68,7 @@ func (l *life) complete() bool {
 // NotifyClose the application dials the next address, declares and consumes again, and republishes unconfirmed
 // messages.
 func recovers(c *client) {
-	l := &life{queue: c.unique("recovery"), confirmed: make(map[string]bool), got: make(map[string]bool)}
+	l := &recoveryState{queue: c.unique("recovery"), confirmed: make(map[string]bool), got: make(map[string]bool)}
 	end := time.Now().Add(time.Minute)
 	for node := 0; !l.complete(); node++ {
 		if time.Now().After(end) {
@@ -89,7 +89,7 @@ func recovers(c *client) {
 }
 
 // live publishes sequentially and consumes until it is done or the connection is lost.
-func (l *life) live(conn *amqp.Connection) error {
+func (l *recoveryState) live(conn *amqp.Connection) error {
 	ch, err := conn.Channel()
 	if err != nil {
 		return err
@@ -128,7 +128,7 @@ func (l *life) live(conn *amqp.Connection) error {
 	return nil
 }
 
-func (l *life) publish(ch *amqp.Channel) error {
+func (l *recoveryState) publish(ch *amqp.Channel) error {
 	ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 	defer cancel()
 	l.sent++

@@ -67,7 +67,7 @@ func TestRabbitmqadminResponsesMatchRabbitMQ(t *testing.T) {
 			}
 			switch why := lacks(ours, theirs, columns(t, x.target)); {
 			case why == "" && differs[x.command] != "":
-				t.Errorf("it differs no more: %s", differs[x.command])
+				t.Errorf("no longer differs: %s", differs[x.command])
 			case why != "" && differs[x.command] == "":
 				t.Errorf("%s %s %s: %s\nis   %s\nwant %s", x.method, x.target, x.body, why, answer, x.answer)
 			}

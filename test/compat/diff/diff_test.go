@@ -81,13 +81,13 @@ func TestOnlyDeltaLinesMayDiffer(t *testing.T) {
 		t.Errorf("as expected, and refused: %s", why)
 	}
 	if why := sc.judge(&reference, []string{"a", "b"}); why == "" {
-		t.Error("no difference where one is expected is taken")
+		t.Error("a missing expected difference was accepted")
 	}
 	if err := sc.Check(); err != nil {
 		t.Error(err)
 	}
 	sc.Source = ""
 	if sc.Check() == nil {
-		t.Error("a Delta of nobody is taken")
+		t.Error("a Delta without Source or Differs was accepted")
 	}
 }

@@ -85,7 +85,7 @@ func deathsOfMessages() []Scenario {
 			ch.Get(dead)
 		}},
 		{Name: "J4,J5/a message that is nacked", Kinds: Everywhere(), Run: func(s *S) {
-			ch, dead, q := grave(s, nil)
+			ch, dead, q := declareWithDLQ(s, nil)
 			s.Put(q, "1", "2", "3")
 			ch.Await(q, 3, 0)
 			for range 3 {
@@ -111,7 +111,7 @@ func deathsOfMessages() []Scenario {
 			ch.Get(dead)
 		}},
 		{Name: "J5,J6/a death in one queue after another", Kinds: Everywhere(), Run: func(s *S) {
-			ch, dead, q := grave(s, nil)
+			ch, dead, q := declareWithDLQ(s, nil)
 			first := ch.Queue("first", T{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": q})
 			s.Put(first, "1")
 			ch.Await(first, 1, 0)
@@ -169,7 +169,7 @@ func cyclesOfDeaths() []Scenario {
 			ch.Get(work)
 		}},
 		{Name: "J8/CC goes when there is a dead-letter routing key", Kinds: Everywhere(), Run: func(s *S) {
-			ch, dead, q := grave(s, nil)
+			ch, dead, q := declareWithDLQ(s, nil)
 			s.PutWith("", q, P{Headers: T{"CC": []any{s.Name("nobody")}}}, "1")
 			ch.Await(q, 1, 0)
 			ch.Reject(ch.Get(q).Tag(), false)
@@ -213,7 +213,7 @@ func cyclesOfDeaths() []Scenario {
 			ch.Get(dead)
 		}},
 		{Name: "J8/user_id is kept", Kinds: Everywhere(), Run: func(s *S) {
-			ch, dead, q := grave(s, nil)
+			ch, dead, q := declareWithDLQ(s, nil)
 			s.PutWith("", q, P{UserID: "guest"}, "1")
 			ch.Await(q, 1, 0)
 			ch.Reject(ch.Get(q).Tag(), false)
@@ -227,7 +227,7 @@ func cyclesOfDeaths() []Scenario {
 func targetsOfDeaths() []Scenario {
 	return []Scenario{
 		{Name: "J9,Q8/dead letters of every reason arrive", Kinds: Everywhere(), Run: func(s *S) {
-			ch, dead, q := grave(s, T{"x-max-length": int32(1)})
+			ch, dead, q := declareWithDLQ(s, T{"x-max-length": int32(1)})
 			s.Put(q, "dropped")
 			s.PutWith("", q, P{Expiration: "200"}, "expires")
 			ch.Await(dead, 2, 0)
@@ -255,7 +255,7 @@ func targetsOfDeaths() []Scenario {
 			ch.Get(b)
 		}},
 		{Name: "J9,E21,Q8/at-least-once may be asked for", Kinds: []Kind{RealQuorum}, Run: func(s *S) {
-			ch, dead, q := grave(s, T{"x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish"})
+			ch, dead, q := declareWithDLQ(s, T{"x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish"})
 			s.Put(q, "1", "2")
 			ch.Await(q, 2, 0)
 			ch.Reject(ch.Get(q).Tag(), false)
@@ -272,7 +272,7 @@ func targetsOfDeaths() []Scenario {
 func deathsByLimit() []Scenario {
 	return []Scenario{
 		{Name: "J9,J12,E30,Q8/above the delivery limit a message dies", Kinds: []Kind{RealQuorum}, Run: func(s *S) {
-			ch, dead, q := grave(s, T{"x-delivery-limit": int32(2)})
+			ch, dead, q := declareWithDLQ(s, T{"x-delivery-limit": int32(2)})
 			s.Put(q, "1")
 			for range 3 {
 				ch.Await(q, 1, 0)
@@ -282,7 +282,7 @@ func deathsByLimit() []Scenario {
 			ch.Get(dead)
 		}},
 		{Name: "J12,H18/a message that ends its consumers reaches the delivery limit", Kinds: []Kind{RealQuorum}, Run: func(s *S) {
-			ch, dead, q := grave(s, T{"x-delivery-limit": int32(1)})
+			ch, dead, q := declareWithDLQ(s, T{"x-delivery-limit": int32(1)})
 			s.Put(q, "1")
 			victim := s.Connect()
 			victim.Channel().Get(q)
@@ -313,7 +313,7 @@ func ownDeaths() []Scenario {
 			var ch *Channel
 			var dead, q string
 			s.Silently(func() {
-				ch, dead, q = grave(s, T{"x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish"})
+				ch, dead, q = declareWithDLQ(s, T{"x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish"})
 				s.Put(q, "1", "2")
 				ch.Await(q, 2, 0)
 				ch.Reject(ch.Get(q).Tag(), false)
@@ -382,7 +382,7 @@ eventually queue q has 0 ready, 0 consumers`},
 			var dead string
 			s.Silently(func() {
 				var q string
-				ch, dead, q = grave(s, T{"x-delivery-limit": int32(1)})
+				ch, dead, q = declareWithDLQ(s, T{"x-delivery-limit": int32(1)})
 				s.Put(q, "1")
 				for range 2 {
 					ch.Await(q, 1, 0)
@@ -508,8 +508,8 @@ c1.1 < basic.get-ok delivery-tag=3 redelivered exchange="" routing-key=q message
 	}
 }
 
-// grave declares a queue and its dead-letter queue.
-func grave(s *S, args T) (ch *Channel, dead, q string) {
+// declareWithDLQ declares a queue and its dead-letter queue.
+func declareWithDLQ(s *S, args T) (ch *Channel, dead, q string) {
 	ch = s.Connect().Channel()
 	dead = ch.Queue("dead", nil)
 	all := T{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead}

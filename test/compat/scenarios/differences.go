@@ -11,7 +11,7 @@ import (
 // differences covers compatibility section Q: deliberate differences, and the dependent rows E5, E6, E13 and E15.
 func differences() []Scenario {
 	all := append(refusedOfQuorum(), flagsOfQuorum()...)
-	all = append(append(all, ownTypes()...), transientQueues("", asTold)...)
+	all = append(append(all, ownTypes()...), transientQueues("", asUntyped)...)
 	return append(append(all, transientQueues(", as a quorum queue", asQuorum)...), []Scenario{
 		{Name: "Q4,H20/recover without requeue delivers to the same consumer", Kinds: Everywhere(), Differs: "Q4", Delta: `
 			- c1 < connection.close 540 "NOT_IMPLEMENTED - requeue=false" (60,110)
@@ -45,8 +45,8 @@ func differences() []Scenario {
 	}...)
 }
 
-// asTold declares a queue without a type.
-func asTold(s *S, ch *Channel, m wire.QueueDeclare) (queue string) {
+// asUntyped declares a queue without a type.
+func asUntyped(s *S, ch *Channel, m wire.QueueDeclare) (queue string) {
 	return ch.Do(&m).Queue()
 }
 

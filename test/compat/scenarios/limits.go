@@ -13,7 +13,7 @@ import (
 
 // limits covers compatibility rows K6 to K8, E36, L3 and H11: resource limits and timeouts.
 func limits() []Scenario {
-	return slices.Concat(consumerTimeouts(), limitsOfVHosts(), limitsOfUsers(), vhostsThatGo())
+	return slices.Concat(consumerTimeouts(), limitsOfVHosts(), limitsOfUsers(), vhostLifecycle())
 }
 
 // limitsOfVHosts covers compatibility row K7: limits of virtual hosts.
@@ -149,8 +149,8 @@ func limitsOfUsers() []Scenario {
 	}
 }
 
-// vhostsThatGo covers compatibility row K6: creating and deleting virtual hosts.
-func vhostsThatGo() []Scenario {
+// vhostLifecycle covers compatibility row K6: creating and deleting virtual hosts.
+func vhostLifecycle() []Scenario {
 	return []Scenario{
 		{Name: "K6,B15/a virtual host comes and goes", Upgrade: func(line string) string {
 			return strings.Replace(line, "vhost 'v' is down", "vhost 'v' is deleted", 1)

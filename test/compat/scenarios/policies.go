@@ -13,7 +13,7 @@ import (
 
 // policies covers compatibility rows K1 to K5.
 func policies() []Scenario {
-	return slices.Concat(livePolicies(), operatorPolicies(), policiesAndArguments(), refusedPolicies(), appliedPolicies(), toldPolicies())
+	return slices.Concat(livePolicies(), operatorPolicies(), policiesAndArguments(), refusedPolicies(), appliedPolicies(), reportedPolicies())
 }
 
 // appliedPolicies covers compatibility row K1: which policy applies.
@@ -96,8 +96,8 @@ func appliedPolicies() []Scenario {
 	}
 }
 
-// toldPolicies covers compatibility row K1: how the management API reports policies.
-func toldPolicies() []Scenario {
+// reportedPolicies covers compatibility row K1: how the management API reports policies.
+func reportedPolicies() []Scenario {
 	return []Scenario{
 		{Name: "K1/what is told of a queue's policies", Run: func(s *S) {
 			ch := s.Connect().Channel()
@@ -234,7 +234,7 @@ func livePolicyOfMessages() []Scenario {
 			ch.Await(q, 2, 0)
 		}},
 		{Name: "K5,K4,J4/max-length dead-letters what is too much", Kinds: Everywhere(), Upgrade: upgradeDeaths, Source: deathsSource, Run: func(s *S) {
-			ch, dead, q := grave(s, nil)
+			ch, dead, q := declareWithDLQ(s, nil)
 			s.Put(q, "1", "2")
 			s.Policy(q, "queues", 0, T{"max-length": 1})
 			ch.Await(q, 1, 0)
@@ -467,7 +467,7 @@ func policiesAndArguments() (list []Scenario) {
 			s.Gone(q)
 		}},
 		{Name: "K3/arguments are before a policy's dead-letter exchange and key", Kinds: Everywhere(), Run: func(s *S) {
-			ch, dead, q := grave(s, nil)
+			ch, dead, q := declareWithDLQ(s, nil)
 			other := ch.Queue("other", nil)
 			s.Policy(q, "queues", 0, T{"dead-letter-exchange": "amq.direct", "dead-letter-routing-key": other})
 			applied(s, q)

@@ -46,7 +46,7 @@ c1.1 < queue.declare-ok queue=q message-count=0 consumer-count=0
 c1.1 > queue.declare queue=q passive
 c1.1 < queue.declare-ok queue=q message-count=0 consumer-count=0`},
 		{Name: "E17,J15/a queue that nobody uses expires, and its messages are not dead-lettered", Kinds: Everywhere(), Run: func(s *S) {
-			ch, dead, q := grave(s, T{"x-expires": int32(500)})
+			ch, dead, q := declareWithDLQ(s, T{"x-expires": int32(500)})
 			s.Put(q, "goes with it")
 			s.Pause(1500 * time.Millisecond)
 			count(ch, dead, q)

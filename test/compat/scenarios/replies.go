@@ -24,7 +24,7 @@ func replies() []Scenario {
 func answers() []Scenario {
 	return []Scenario{
 		{Name: "M2,G11/a request and its reply", Kinds: Everywhere(), Run: func(s *S) {
-			client, q := asker(s)
+			client, q := requester(s)
 			ask(client, q, "question")
 			server := s.Connect().Channel()
 			to := served(server, q)
@@ -36,7 +36,7 @@ func answers() []Scenario {
 			+ c1.1 < basic.deliver consumer-tag=amq.ctag-<1> delivery-tag=2 exchange="" routing-key=amq.rabbitmq.reply-to.<1> "answer"
 			- c1.1 < basic.deliver consumer-tag=amq.ctag-<1> delivery-tag=1 exchange="" routing-key=amq.rabbitmq.reply-to.<1> "answer"
 			+ c1.1 < basic.deliver consumer-tag=amq.ctag-<1> delivery-tag=3 exchange="" routing-key=amq.rabbitmq.reply-to.<1> "answer"`, Run: func(s *S) {
-			client, q := asker(s)
+			client, q := requester(s)
 			for node := 1; node <= 3; node++ {
 				ask(client, q, "question")
 				server := s.Connect(Node(node)).Channel()
@@ -64,7 +64,7 @@ func answers() []Scenario {
 			- c1.1 < basic.deliver consumer-tag=amq.ctag-<1> delivery-tag=1 exchange="" routing-key=amq.rabbitmq.reply-to.<1> "3"
 			+ c1.1 < basic.deliver consumer-tag=amq.ctag-<1> delivery-tag=2 exchange="" routing-key=amq.rabbitmq.reply-to.<1> "2"
 			+ c1.1 < basic.deliver consumer-tag=amq.ctag-<1> delivery-tag=3 exchange="" routing-key=amq.rabbitmq.reply-to.<1> "3"`, Run: func(s *S) {
-			client, q := asker(s)
+			client, q := requester(s)
 			ask(client, q, "question")
 			server := s.Connect().Channel()
 			to := served(server, q)
@@ -74,7 +74,7 @@ func answers() []Scenario {
 			client.ExpectN(3)
 		}},
 		{Name: "M2/replies through the channel that asked", Kinds: Everywhere(), Run: func(s *S) {
-			client, q := asker(s)
+			client, q := requester(s)
 			ask(client, q, "to myself")
 			to := served(client, q)
 			client.Publish("", to, P{}, "answer")
@@ -98,7 +98,7 @@ func answers() []Scenario {
 			b.Quiet()
 		}},
 		{Name: "M2,G5/a reply has the properties it was sent with", Kinds: Everywhere(), Run: func(s *S) {
-			client, q := asker(s)
+			client, q := requester(s)
 			ask(client, q, "question")
 			server := s.Connect().Channel()
 			to := served(server, q)
@@ -109,7 +109,7 @@ func answers() []Scenario {
 			client.Expect()
 		}},
 		{Name: "M2,A12/a reply of several frames", Kinds: Everywhere(), Run: func(s *S) {
-			client, q := asker(s)
+			client, q := requester(s)
 			ask(client, q, "question")
 			server := s.Connect().Channel()
 			to := served(server, q)
@@ -130,7 +130,7 @@ func namesOfReplies() []Scenario {
 			ch.Get(q)
 		}},
 		{Name: "M2/a reply-to through an exchange becomes the channel's", Kinds: Everywhere(), Run: func(s *S) {
-			client, q := asker(s)
+			client, q := requester(s)
 			x := client.Exchange("x", "topic", nil)
 			client.Bind(q, x, "rpc.#", nil)
 			client.Publish(x, "rpc.add", P{ReplyTo: replyTo}, "question")
@@ -158,7 +158,7 @@ func namesOfReplies() []Scenario {
 			client.Expect()
 		}},
 		{Name: "M2,I1/a reply is confirmed", Kinds: Everywhere(), Run: func(s *S) {
-			client, q := asker(s)
+			client, q := requester(s)
 			ask(client, q, "question")
 			server := s.Connect().Channel()
 			to := served(server, q)
@@ -168,7 +168,7 @@ func namesOfReplies() []Scenario {
 			client.Expect()
 		}},
 		{Name: "M2/a server may answer after its own connection was another", Kinds: Everywhere(), Run: func(s *S) {
-			client, q := asker(s)
+			client, q := requester(s)
 			ask(client, q, "question")
 			first := s.Connect().Channel()
 			to := served(first, q)
@@ -184,7 +184,7 @@ func namesOfReplies() []Scenario {
 func replyQueues() []Scenario {
 	return []Scenario{
 		{Name: "M3/a reply queue that is there", Kinds: Everywhere(), Run: func(s *S) {
-			client, q := asker(s)
+			client, q := requester(s)
 			ask(client, q, "question")
 			server := s.Connect().Channel()
 			to := served(server, q)
@@ -192,7 +192,7 @@ func replyQueues() []Scenario {
 			server.Do(&wire.QueueDeclare{Queue: to})
 		}},
 		{Name: "M3/a reply queue whose channel is gone", Kinds: Everywhere(), Run: func(s *S) {
-			client, q := asker(s)
+			client, q := requester(s)
 			ask(client, q, "question")
 			server := s.Connect().Channel()
 			to := served(server, q)
@@ -200,7 +200,7 @@ func replyQueues() []Scenario {
 			server.Do(&wire.QueueDeclare{Queue: to, Passive: true})
 		}},
 		{Name: "M3/a reply queue whose connection is cut", Kinds: Everywhere(), Run: func(s *S) {
-			client, q := asker(s)
+			client, q := requester(s)
 			ask(client, q, "question")
 			server := s.Connect().Channel()
 			to := served(server, q)
@@ -212,7 +212,7 @@ func replyQueues() []Scenario {
 			server.Do(&wire.QueueDeclare{Queue: to, Passive: true})
 		}},
 		{Name: "M3/the name that stands for replies", Kinds: Everywhere(), Run: func(s *S) {
-			client, _ := asker(s)
+			client, _ := requester(s)
 			client.Do(&wire.QueueDeclare{Queue: replyTo, Passive: true})
 		}},
 	}
@@ -222,7 +222,7 @@ func replyQueues() []Scenario {
 func lostReplies() []Scenario {
 	return []Scenario{
 		{Name: "M4/a reply to a channel that is gone is dropped", Kinds: Everywhere(), Run: func(s *S) {
-			client, q := asker(s)
+			client, q := requester(s)
 			ask(client, q, "question")
 			server := s.Connect().Channel()
 			to := served(server, q)
@@ -235,7 +235,7 @@ func lostReplies() []Scenario {
 		{Name: "M4/a mandatory reply to a channel that is gone counts as routed", Kinds: Everywhere(), Source: "rabbit_volatile_queue.erl, new_target/1 (main 5b09e55)", Delta: `
 			- c2.1 < basic.return reply-code=312 reply-text=NO_ROUTE exchange="" routing-key=amq.rabbitmq.reply-to.<1> "answer"
 			+ c2.1 quiet`, Run: func(s *S) {
-			client, q := asker(s)
+			client, q := requester(s)
 			ask(client, q, "question")
 			server := s.Connect().Channel()
 			to := served(server, q)
@@ -248,7 +248,7 @@ func lostReplies() []Scenario {
 		{Name: "M4,G11/a mandatory reply arrives", Kinds: Everywhere(), Source: "rabbit_db_queue.erl, lookup_target/1 (main 5b09e55)", Delta: `
 			- c2.1 < basic.return reply-code=312 reply-text=NO_ROUTE exchange="" routing-key=amq.rabbitmq.reply-to.<1> "answer"
 			+ c2.1 quiet`, Run: func(s *S) {
-			client, q := asker(s)
+			client, q := requester(s)
 			ask(client, q, "question")
 			server := s.Connect().Channel()
 			to := served(server, q)
@@ -362,7 +362,7 @@ func replyErrors() []Scenario {
 		{Name: "F3/binding a reply queue", Kinds: Everywhere(), Source: "rabbit_channel.erl, reject_volatile_queue_as_binding_target/2 (main 5b09e55)", Delta: `
 			- c2.1 < channel.close 404 "NOT_FOUND - no queue 'amq.rabbitmq.reply-to.<1>' in vhost '/'" (50,20)
 			+ c2.1 < channel.close 403 "ACCESS_REFUSED - cannot bind or unbind to a volatile (direct reply-to) queue" (50,20)`, Run: func(s *S) {
-			client, q := asker(s)
+			client, q := requester(s)
 			ask(client, q, "question")
 			server := s.Connect().Channel()
 			server.Bind(served(server, q), "amq.fanout", "", nil)
@@ -370,7 +370,7 @@ func replyErrors() []Scenario {
 		{Name: "F3/unbinding a reply queue", Kinds: Everywhere(), Source: "rabbit_channel.erl, reject_volatile_queue_as_binding_target/2 (main 5b09e55)", Delta: `
 			- c2.1 < queue.unbind-ok
 			+ c2.1 < channel.close 403 "ACCESS_REFUSED - cannot bind or unbind to a volatile (direct reply-to) queue" (50,50)`, Run: func(s *S) {
-			client, q := asker(s)
+			client, q := requester(s)
 			ask(client, q, "question")
 			server := s.Connect().Channel()
 			server.Do(&wire.QueueUnbind{Queue: served(server, q), Exchange: "amq.fanout"})
@@ -379,7 +379,7 @@ func replyErrors() []Scenario {
 			- c2.1 < channel.close 404 "NOT_FOUND - no queue 'amq.rabbitmq.reply-to.<1>' in vhost '/'" (60,70)
 			+ c2 < connection.close 540 "NOT_IMPLEMENTED - basic.get not supported by volatile queue 'amq.rabbitmq.reply-to.<1>' in vhost '/'" (60,70)
 			+ c2 < socket closed`, Run: func(s *S) {
-			client, q := asker(s)
+			client, q := requester(s)
 			ask(client, q, "question")
 			server := s.Connect().Channel()
 			server.Get(served(server, q))
@@ -387,7 +387,7 @@ func replyErrors() []Scenario {
 		{Name: "M5/consuming a reply queue by its name", Kinds: Everywhere(), Source: "rabbit_volatile_queue.erl, consume/3 (main 5b09e55)", Delta: `
 			- c2.1 < channel.close 404 "NOT_FOUND - no queue 'amq.rabbitmq.reply-to.<1>' in vhost '/'" (60,20)
 			+ c2.1 < channel.close 406 "PRECONDITION_FAILED - only creator channel may consume from queue 'amq.rabbitmq.reply-to.<1>' in vhost '/'" (60,20)`, Run: func(s *S) {
-			client, q := asker(s)
+			client, q := requester(s)
 			ask(client, q, "question")
 			server := s.Connect().Channel()
 			server.Consume(served(server, q), "tag", nil)
@@ -395,8 +395,8 @@ func replyErrors() []Scenario {
 	}
 }
 
-// asker returns a channel that consumes direct replies, and a queue for its requests.
-func asker(s *S) (ch *Channel, requests string) {
+// requester returns a channel that consumes direct replies, and a queue for its requests.
+func requester(s *S) (ch *Channel, requests string) {
 	ch = s.Connect().Channel()
 	requests = ch.Queue("q", nil)
 	ch.ConsumeNoAck(replyTo, "", nil)

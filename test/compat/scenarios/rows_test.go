@@ -33,7 +33,7 @@ func TestScenariosAreWellFormed(t *testing.T) {
 			t.Error(err)
 		}
 		if names[sc.Name] {
-			t.Errorf("%q comes twice", sc.Name)
+			t.Errorf("duplicate %q", sc.Name)
 		}
 		names[sc.Name] = true
 		rows := known()
@@ -62,7 +62,7 @@ func TestEveryRequiredRowIsTested(t *testing.T) {
 	for _, s := range Sections() {
 		for _, r := range s.Rows {
 			if r.Need == Must && !shown[r.ID] && (s.Compared || len(elsewhere[r.ID]) == 0) {
-				t.Errorf("nothing shows row %s, %s", r.ID, r.Title)
+				t.Errorf("no test covers row %s, %s", r.ID, r.Title)
 			}
 		}
 	}
@@ -80,7 +80,7 @@ func TestDifferencesAreNamed(t *testing.T) {
 	for _, d := range Differences() {
 		_, elsewhere := Elsewhere()[d.Row]
 		if rows[d.Row].ID == "" || named[d.Row] || (!shown[d.Row] && !elsewhere) {
-			t.Errorf("difference %s is of no row, named twice, or nothing shows it", d.Row)
+			t.Errorf("difference %s has no row, is listed twice or is untested", d.Row)
 		}
 		named[d.Row] = true
 	}
@@ -101,7 +101,7 @@ func TestBehaviorKeptFromRabbitMQ3HasScenarios(t *testing.T) {
 	}
 	for _, d := range Kept() {
 		if !same[d.Row] || slices.ContainsFunc(Differences(), func(other Difference) bool { return other.Row == d.Row }) {
-			t.Errorf("%s is shown by no scenario, or named twice", d.Row)
+			t.Errorf("%s has no scenario or is listed twice", d.Row)
 		}
 	}
 }

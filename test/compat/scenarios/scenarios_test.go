@@ -83,7 +83,7 @@ func healthy(t *testing.T, w *cluster.Warren) {
 	t.Helper()
 	for _, n := range w.Nodes {
 		if !n.Running() {
-			t.Errorf("%s has ended; its log ends with:\n%s", n.Name, n.Log.Tail(20))
+			t.Errorf("%s exited; its log ends with:\n%s", n.Name, n.Log.Tail(20))
 		}
 		for _, line := range slices.Concat(n.Log.Matching(0, "panic"), n.Log.Matching(0, "level=ERROR")) {
 			t.Errorf("%s: %s", n.Name, line)
