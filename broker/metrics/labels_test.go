@@ -17,10 +17,7 @@ func TestNamesThatAreNotUTF8KeepTheirOwnSeries(t *testing.T) {
 	}
 	_, cfg := newServer(t)
 	cfg.Queues = func(context.Context) []Queue { return queues }
-	s, err := New(*cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := mustNew(t, cfg)
 	var exchangeLabels, queueLabels []string
 	for _, m := range f.sorted()[0].Metric {
 		exchangeLabels = append(exchangeLabels, m.Label[0].GetValue())

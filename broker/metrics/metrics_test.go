@@ -68,11 +68,16 @@ func newServer(t testing.TB) (*Server, *Config) {
 	sizes.Note(101)
 	sizes.Note(1 << 40)
 	cfg.Stats.Sizes.AddAll(&sizes)
+	return mustNew(t, cfg), cfg
+}
+
+func mustNew(t testing.TB, cfg *Config) *Server {
+	t.Helper()
 	s, err := New(*cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return s, cfg
+	return s
 }
 
 func fine() error { return nil }
@@ -132,10 +137,7 @@ func TestAggregatedScrapeReadsNoQueue(t *testing.T) {
 	cfg.Connections = func() []Connection { looks++; return nil }
 	cfg.Channels = func() []Channel { looks++; return nil }
 	cfg.View = func(func(*topology.Topology)) { looks++ }
-	s, err := New(*cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := mustNew(t, cfg)
 	for _, c := range []struct {
 		path  string
 		looks int
@@ -149,10 +151,7 @@ func TestAggregatedScrapeReadsNoQueue(t *testing.T) {
 func TestPathAndPerObjectAreConfigurable(t *testing.T) {
 	_, cfg := newServer(t)
 	cfg.Path, cfg.PerObject = "/my/metrics", true
-	s, err := New(*cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := mustNew(t, cfg)
 	for _, path := range []string{"/my/metrics", "/my/metrics/per-object"} {
 		if code, body := get(s, path, "text/plain"); code != http.StatusOK || !strings.Contains(body, `rabbitmq_queue_messages_ready{queue="q1",vhost="/"} 3`) {
 			t.Errorf("%s: %d %s", path, code, body)
@@ -276,10 +275,7 @@ func TestStreamConsumerLagMetric(t *testing.T) {
 	cfg.Queues = func(context.Context) []Queue {
 		return []Queue{{VHost: "/", Name: "s", Type: stats.Stream, Consumers: 2, Unread: 7}, {VHost: "/", Name: "t", Type: stats.Stream, Consumers: 1}, {VHost: "/", Name: "unread", Type: stats.Stream}}
 	}
-	s, err := New(*cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := mustNew(t, cfg)
 	want := []string{`rabbitmq_detailed_stream_consumer_max_offset_lag{queue="s",vhost="/"} 7`, `rabbitmq_detailed_stream_consumer_max_offset_lag{queue="t",vhost="/"} 0`}
 	if _, body := get(s, "/metrics/detailed?family=stream_consumer_metrics", "text/plain"); !slices.Equal(series(body, "rabbitmq_detailed_"), want) {
 		t.Error(body)
@@ -292,10 +288,7 @@ func TestNamesOfQueuesAreEscaped(t *testing.T) {
 	cfg.Queues = func(context.Context) []Queue {
 		return []Queue{{VHost: "/", Name: "a\"b\\c\nd\xff", Type: stats.Quorum, Ready: 1_500_000, Events: stats.Tally{stats.Ack: 9}}}
 	}
-	s, err := New(*cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := mustNew(t, cfg)
 	const labels = `{queue="a\"b\\c\nd` + "\uFFFD" + `",vhost="/"} `
 	for accept, want := range map[string][]string{
 		"text/plain": {"# TYPE rabbitmq_queue_messages_acked_total counter", "rabbitmq_queue_messages_ready" + labels + "1.5e+06", "rabbitmq_queue_messages_acked_total" + labels + "9"},
@@ -352,10 +345,7 @@ func TestProbes(t *testing.T) {
 	}
 	ill := func(text string) func() error { return func() error { return errors.New(text) } }
 	cfg.Health = Health{Live: ill("stalled"), Ready: ill("in maintenance"), Started: ill("starting")}
-	s, err := New(*cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s = mustNew(t, cfg)
 	for path, want := range map[string]string{"/healthz/live": "stalled\n", "/healthz/ready": "in maintenance\n", "/healthz/startup": "starting\n"} {
 		if code, body := get(s, path, ""); code != 503 || body != want {
 			t.Errorf("%s: %d %q, want 503 %q", path, code, body, want)
@@ -368,10 +358,7 @@ func TestGuardProtectsMetricsButNotProbes(t *testing.T) {
 	cfg.Guard = func(http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })
 	}
-	s, err := New(*cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := mustNew(t, cfg)
 	for path, want := range map[string]int{
 		"/metrics": 401, "/metrics/per-object": 401, "/metrics/detailed": 401, "/metrics/memory-breakdown": 401, "/healthz/live": 200, "/healthz/ready": 200, "/healthz/startup": 200,
 	} {

@@ -32,10 +32,7 @@ func BenchmarkPerObjectOf100000Queues(b *testing.B) {
 		}
 		return list
 	}
-	s, err := New(*cfg)
-	if err != nil {
-		b.Fatal(err)
-	}
+	s := mustNew(b, cfg)
 	for _, packing := range []string{"identity", "gzip"} {
 		b.Run(packing, func(b *testing.B) {
 			b.ReportAllocs()

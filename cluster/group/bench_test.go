@@ -2,20 +2,11 @@ package group
 
 import (
 	"sync"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/internal/testkit"
 )
-
-func cpuTime() time.Duration {
-	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		return 0
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-}
 
 // BenchmarkPropose publishes and settles batches of 64 messages of 1 KiB. The group has three in-process nodes with
 // real sockets and an in-memory log. The reported CPU time per message covers all three nodes.
@@ -29,7 +20,7 @@ func BenchmarkPropose(b *testing.B) {
 	slots := make(chan struct{}, window)
 	var pending sync.WaitGroup
 	b.SetBytes(int64(messages * len(body)))
-	before := cpuTime()
+	before := testkit.CPUTime(b)
 	b.ResetTimer()
 	for i := range b.N {
 		var builder queue.Builder
@@ -55,6 +46,6 @@ func BenchmarkPropose(b *testing.B) {
 	}
 	pending.Wait()
 	b.StopTimer()
-	b.ReportMetric(float64((cpuTime()-before).Nanoseconds())/float64(b.N*messages), "cpu-ns/message")
+	b.ReportMetric(float64((testkit.CPUTime(b)-before).Nanoseconds())/float64(b.N*messages), "cpu-ns/message")
 	b.ReportMetric(float64(b.N*messages)/b.Elapsed().Seconds(), "messages/s")
 }

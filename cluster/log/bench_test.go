@@ -3,11 +3,11 @@ package log_test
 import (
 	"fmt"
 	"sync"
-	"syscall"
 	"testing"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/testkit"
 	"github.com/warrenmq/warren/cluster/log"
 )
 
@@ -18,7 +18,7 @@ func BenchmarkAppend(b *testing.B) {
 			b.Run(fmt.Sprintf("groups=%d/size=%d", groups, size), func(b *testing.B) {
 				l := start(b, log.OSFS(), b.TempDir(), log.Config{})
 				data := content(1, 1, 1, size)
-				before := cpu(b)
+				before := testkit.CPUTime(b)
 				b.SetBytes(int64(size))
 				b.ReportAllocs()
 				b.ResetTimer()
@@ -39,7 +39,7 @@ func BenchmarkAppend(b *testing.B) {
 				st := l.Stats()
 				b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "entries/s")
 				b.ReportMetric(float64(st.Entries)/float64(st.Syncs), "entries/sync")
-				b.ReportMetric(float64(cpu(b)-before)/float64(b.N)/1e3, "cpu-us/entry")
+				b.ReportMetric(float64(testkit.CPUTime(b)-before)/float64(b.N)/1e3, "cpu-us/entry")
 				l.mustEnd(b)
 			})
 		}
@@ -67,15 +67,6 @@ func BenchmarkBacklog(b *testing.B) {
 	}
 	b.StopTimer()
 	l.mustEnd(b)
-}
-
-// cpu returns the CPU time that the process has used, in nanoseconds.
-func cpu(b *testing.B) int64 {
-	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		b.Fatal(err)
-	}
-	return u.Utime.Nano() + u.Stime.Nano()
 }
 
 // BenchmarkChurn appends entries, 99% of which are settled immediately. It runs once without a Live, and once with

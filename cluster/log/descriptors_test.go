@@ -1,7 +1,6 @@
 package log_test
 
 import (
-	"bytes"
 	"errors"
 	"log/slog"
 	"sync"
@@ -12,28 +11,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/testkit"
 	"github.com/warrenmq/warren/cluster/log"
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
-
-// lines counts the log records at warning level or above.
-type lines struct {
-	mu sync.Mutex
-	n  int
-}
-
-func (l *lines) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.n += bytes.Count(b, []byte("\n"))
-	return len(b), nil
-}
-
-func (l *lines) count() int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.n
-}
 
 // Without a free file descriptor, a segment cannot be opened. Only that read fails, and it can be retried.
 func TestDescriptorShortageFailsOnlyTheRead(t *testing.T) {
@@ -121,7 +102,7 @@ func TestTheLogWaitsForADescriptor(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				disk := memfs.New(1)
-				said := &lines{}
+				said := &testkit.Log{}
 				cfg := small
 				cfg.OpenFiles = 1
 				cfg.Logger = slog.New(slog.NewTextHandler(said, &slog.HandlerOptions{Level: slog.LevelWarn}))
@@ -149,7 +130,7 @@ func TestTheLogWaitsForADescriptor(t *testing.T) {
 					t.Fatalf("the log has ended: %v", err)
 				default:
 				}
-				if n := said.count(); n == 0 || n > 30 {
+				if n := said.Count(); n == 0 || n > 30 {
 					t.Errorf("%d lines were logged", n)
 				}
 				disk.FailOpens(nil)

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/cluster/internal/testkit"
 	"github.com/warrenmq/warren/cluster/membership/memnet"
 )
 
@@ -36,42 +37,11 @@ type node struct {
 	t         testing.TB
 	transport *memnet.Transport
 	stop      func() // leaves gracefully and waits for Run
-	log       *lines
+	log       *testkit.Log
 
 	mu      sync.Mutex
 	events  []string
 	cluster string
-}
-
-// lines collects the log at info and above.
-type lines struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (l *lines) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.Write(b)
-}
-
-// count returns the number of lines that contain all of parts.
-func (l *lines) count(parts ...string) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	n := 0
-	for line := range strings.Lines(l.buf.String()) {
-		if !slices.ContainsFunc(parts, func(p string) bool { return !strings.Contains(line, p) }) {
-			n++
-		}
-	}
-	return n
-}
-
-func (l *lines) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.String()
 }
 
 // start runs a node at host on net until the test ends.
@@ -82,7 +52,7 @@ func start(t testing.TB, net *memnet.Network, host, name string, digit byte, cha
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &node{t: t, transport: transport, log: &lines{}}
+	n := &node{t: t, transport: transport, log: &testkit.Log{}}
 	cfg := Config{
 		Name:        name,
 		Incarnation: incarnation(digit),

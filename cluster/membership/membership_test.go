@@ -36,7 +36,7 @@ func TestNodesFindEachOtherThroughOneSeed(t *testing.T) {
 		if _, ok := a.Address("nobody@0000000000000000"); ok {
 			t.Error("an unknown node has an address")
 		}
-		if n := a.log.count("level=WARN"); n != 0 {
+		if n := a.log.Count("level=WARN"); n != 0 {
 			t.Errorf("warnings in a quiet start:\n%s", a.log)
 		}
 	})
@@ -171,7 +171,7 @@ func TestARestartAtAnotherAddressIsSeenAtOnce(t *testing.T) {
 		}
 		sees(t, time.Second, []*node{a, b, again}, id("alpha", 'a'), id("beta", 'b'), id("gamma", 'c'))
 		for _, n := range []*node{a, b, again} {
-			if n.log.count("level=WARN") != 0 {
+			if n.log.Count("level=WARN") != 0 {
 				t.Errorf("warnings:\n%s", n.log)
 			}
 		}
@@ -200,10 +200,10 @@ func TestAnotherNodeOfTheSameNameWaitsForTheFirstToDie(t *testing.T) {
 		sees(t, 0, []*node{a, b, c}, id("alpha", 'a'), id("beta", 'b'), id("gamma", 'c'))
 		sees(t, 0, []*node{second}, id("gamma", 'd'))
 		for _, n := range []*node{a, b, second} {
-			if got := n.log.count("level=WARN", "refused", id("gamma", 'c'), id("gamma", 'd')); got != 1 {
+			if got := n.log.Count("level=WARN", "refused", id("gamma", 'c'), id("gamma", 'd')); got != 1 {
 				t.Errorf("%d lines about the refusal, want 1:\n%s", got, n.log)
 			}
-			if got := n.log.count("level=WARN"); got != 1 {
+			if got := n.log.Count("level=WARN"); got != 1 {
 				t.Errorf("%d warnings, want 1:\n%s", got, n.log)
 			}
 		}
@@ -243,10 +243,10 @@ func TestANodeOfAnotherClusterIsRefused(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		sees(t, 0, []*node{a, b, c}, id("alpha", 'a'), id("beta", 'b'), id("gamma", 'c'))
 		sees(t, 0, []*node{foreign}, id("delta", 'd'))
-		if got := a.log.count("level=WARN", "refused", id("delta", 'd'), clusterX, clusterY); got != 1 {
+		if got := a.log.Count("level=WARN", "refused", id("delta", 'd'), clusterX, clusterY); got != 1 {
 			t.Errorf("%d lines at alpha, want 1:\n%s", got, a.log)
 		}
-		if got := foreign.log.count("level=WARN", "another cluster", clusterX, clusterY); got == 0 {
+		if got := foreign.log.Count("level=WARN", "another cluster", clusterX, clusterY); got == 0 {
 			t.Errorf("the refused node logged nothing:\n%s", foreign.log)
 		}
 		joining := start(t, net, "10.0.0.5", "epsilon", 'e', nil) // has no cluster yet
@@ -282,12 +282,12 @@ func TestAWrongSecretIsRefusedOnBothSides(t *testing.T) {
 		sees(t, 0, []*node{wrong}, id("delta", 'd'))
 		sees(t, 0, []*node{none}, id("epsilon", 'e'))
 		for _, host := range []string{"10.0.0.4", "10.0.0.5"} {
-			if got := a.log.count("level=WARN", "refused", "from="+host); got != 1 {
+			if got := a.log.Count("level=WARN", "refused", "from="+host); got != 1 {
 				t.Errorf("%d lines about %s at alpha, want 1:\n%s", got, host, a.log)
 			}
 		}
 		for _, n := range []*node{wrong, none} {
-			if got := n.log.count("level=WARN", "secret"); got != 1 {
+			if got := n.log.Count("level=WARN", "secret"); got != 1 {
 				t.Errorf("the refused node logged %d lines, want 1:\n%s", got, n.log)
 			}
 		}
@@ -373,7 +373,7 @@ func TestLoneNodeWarnsOnceAMinute(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a := start(t, net, "10.0.0.1", "alpha", 'a', nil)
 		time.Sleep(59 * time.Second)
-		if got := a.log.count("level=WARN", "no seed node has responded yet"); got != 1 {
+		if got := a.log.Count("level=WARN", "no seed node has responded yet"); got != 1 {
 			t.Errorf("%d lines, want 1:\n%s", got, a.log)
 		}
 	})

@@ -3,13 +3,14 @@ package membership
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/cluster/internal/testkit"
+	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
 // socketNode runs a member on 127.0.0.1.
@@ -34,12 +35,7 @@ func await(tb testing.TB, m *Membership, what string, cond func(alive map[string
 	ctx, cancel := context.WithTimeout(tb.Context(), 20*time.Second)
 	defer cancel()
 	changed := make(chan struct{}, 1)
-	defer m.Watch(func(Event) {
-		select {
-		case changed <- struct{}{}:
-		default:
-		}
-	})()
+	defer m.Watch(func(Event) { wait.Signal(changed) })()
 	for {
 		alive := make(map[string]Member)
 		for _, member := range m.Members() {
@@ -162,18 +158,9 @@ func BenchmarkIdle(b *testing.B) {
 	socketTrio(b)
 	for b.Loop() {
 		const window = 15 * time.Second
-		from := cpu(b)
+		from := testkit.CPUTime(b)
 		<-time.After(window)
-		used := cpu(b) - from
+		used := testkit.CPUTime(b) - from
 		b.ReportMetric(100*float64(used)/float64(window)/3, "%core/member")
 	}
-}
-
-// cpu returns the CPU time that this process has used.
-func cpu(tb testing.TB) time.Duration {
-	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		tb.Fatal(fmt.Errorf("getrusage: %w", err))
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/warrenmq/warren/cluster/internal/testkit"
 )
 
 func member(name string, digit byte, epoch uint64, cluster string) Member {
@@ -87,30 +89,30 @@ func TestTheTableIsBounded(t *testing.T) {
 
 func TestWarningsAreThrottledInBoundedMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log := &lines{}
+		log := &testkit.Log{}
 		r := newThrottledLog(slog.New(slog.NewTextHandler(log, nil)))
 		for range 10 {
 			r.warn("a", "first")
 		}
-		if got := log.count("first"); got != 1 {
+		if got := log.Count("first"); got != 1 {
 			t.Errorf("%d lines in one minute, want 1", got)
 		}
 		time.Sleep(repeatAfter)
 		r.warn("a", "first")
-		if got := log.count("first"); got != 2 {
+		if got := log.Count("first"); got != 2 {
 			t.Errorf("%d lines after a minute, want 2", got)
 		}
 		for i := range 10 * maxThrottledKeys {
 			r.warn(fmt.Sprint("stranger ", i), "flood")
 		}
-		if got := log.count("flood"); got > maxThrottledKeys || len(r.last) > maxThrottledKeys+1 {
+		if got := log.Count("flood"); got > maxThrottledKeys || len(r.last) > maxThrottledKeys+1 {
 			t.Errorf("%d lines, %d keys in a flood", got, len(r.last))
 		}
 	})
 }
 
 func TestMemberlistsOwnLinesStayAtDebug(t *testing.T) {
-	log := &lines{}
+	log := &testkit.Log{}
 	b := &logBridge{log: newThrottledLog(slog.New(slog.NewTextHandler(log, nil)))}
 	for _, line := range []string{
 		"[ERR] memberlist: Failed fallback TCP ping: timeout 1s: read tcp\n",
@@ -129,14 +131,14 @@ func TestMemberlistsOwnLinesStayAtDebug(t *testing.T) {
 	for range 3 {
 		io.WriteString(b, "[ERR] memberlist: Decrypt packet failed: no installed keys could decrypt the message from=[fd00::7]:41000\n")
 	}
-	if got := log.count("level=WARN", "from=fd00::7"); got != 1 {
+	if got := log.Count("level=WARN", "from=fd00::7"); got != 1 {
 		t.Errorf("%d lines about a refused node, want 1:\n%s", got, log)
 	}
 }
 
 // Undecodable announcements may come from future versions, or from any other program that has the key.
 func TestUnreadableNodesAreRefused(t *testing.T) {
-	log := &lines{}
+	log := &testkit.Log{}
 	d := &delegate{table: newTable(member("alpha", 'a', 1, "")), log: newThrottledLog(slog.New(slog.NewTextHandler(log, nil)))}
 	for _, n := range []*memberlist.Node{
 		{Name: "consul-1", Addr: net.IPv4(10, 0, 0, 9), Port: 1, Meta: []byte{metaVersion}},
@@ -150,7 +152,7 @@ func TestUnreadableNodesAreRefused(t *testing.T) {
 			t.Errorf("NotifyMerge(%q) passed", n.Name)
 		}
 	}
-	if got := log.count("level=WARN"); got != 1 {
+	if got := log.Count("level=WARN"); got != 1 {
 		t.Errorf("%d lines, want 1:\n%s", got, log)
 	}
 }
@@ -188,14 +190,14 @@ func TestNodesJoiningAnotherClusterAreNotAdmitted(t *testing.T) {
 }
 
 func TestOneProcessAtTwoAddressesIsAConflict(t *testing.T) {
-	log := &lines{}
+	log := &testkit.Log{}
 	d := &delegate{table: newTable(member("alpha", 'a', 1, "")), log: newThrottledLog(slog.New(slog.NewTextHandler(log, nil)))}
 	for range 3 {
 		d.NotifyConflict(
 			&memberlist.Node{Name: id("beta", 'b') + "#1", Addr: net.IPv4(10, 0, 0, 2), Port: 7946},
 			&memberlist.Node{Name: id("beta", 'b') + "#1", Addr: net.IPv4(10, 0, 0, 3), Port: 7946})
 	}
-	if got := log.count("level=WARN", "10.0.0.2", "10.0.0.3"); got != 1 {
+	if got := log.Count("level=WARN", "10.0.0.2", "10.0.0.3"); got != 1 {
 		t.Errorf("%d lines, want 1:\n%s", got, log)
 	}
 }

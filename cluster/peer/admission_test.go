@@ -63,10 +63,10 @@ func TestRefusedPeersAreLoggedOnceOnBothSides(t *testing.T) {
 					}
 				}
 				time.Sleep(time.Minute) // the refused node keeps retrying its link
-				if n := a.log.count("refused a request from a peer"); n != 1 {
+				if n := a.log.Count("refused a request from a peer"); n != 1 {
 					t.Errorf("the refusing node logged %d lines, want 1:\n%s", n, a.log)
 				}
-				if n := foreign.log.count("peer refused a request from this node"); n != 1 {
+				if n := foreign.log.Count("peer refused a request from this node"); n != 1 {
 					t.Errorf("the refused node logged %d lines, want 1:\n%s", n, foreign.log)
 				}
 				if foreign.conns.Up(test.meant) {
@@ -155,10 +155,10 @@ func TestCertificatesDetermineNodeIdentity(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Minute)
-		if n := wrong.log.count("handshake failed"); n != 1 {
+		if n := wrong.log.Count("handshake failed"); n != 1 {
 			t.Errorf("%d lines at the node with the wrong secret, want 1:\n%s", n, wrong.log)
 		}
-		if n := a.log.count("handshake failed"); n != 1 {
+		if n := a.log.Count("handshake failed"); n != 1 {
 			t.Errorf("%d lines where it was refused, want 1:\n%s", n, a.log)
 		}
 	})

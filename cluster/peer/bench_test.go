@@ -6,11 +6,12 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/internal/testkit"
 )
 
 // loopback is a Resolver over real sockets.
@@ -43,14 +44,6 @@ func loopbackNodes(b testing.TB, options ...func(id string) nodeOption) []*node 
 		}, where, func(ctx context.Context, addr string) (net.Conn, error) { return dialer.DialContext(ctx, "tcp", addr) }, all...))
 	}
 	return nodes
-}
-
-func cpuTime() time.Duration {
-	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		return 0
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
 // BenchmarkReplicate proposes batches of 64 messages of 1 KiB. Each group has three in-process nodes with real sockets
@@ -92,7 +85,7 @@ func replicate(b *testing.B, leader *member) {
 			}
 		}
 	})
-	before := cpuTime()
+	before := testkit.CPUTime(b)
 	b.ResetTimer()
 	for range b.N {
 		futures <- leader.raft.Apply(batch, 0)
@@ -103,7 +96,7 @@ func replicate(b *testing.B, leader *member) {
 	if err := failed.Load(); err != nil {
 		b.Fatal(*err)
 	}
-	b.ReportMetric(float64((cpuTime()-before).Microseconds())/float64(b.N), "cpu-us/op")
+	b.ReportMetric(float64((testkit.CPUTime(b)-before).Microseconds())/float64(b.N), "cpu-us/op")
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "proposals/s")
 }
 
@@ -119,10 +112,10 @@ func BenchmarkIdle(b *testing.B) {
 		awaitLeader(b, members)
 	}
 	const span = 5 * time.Second
-	before := cpuTime()
+	before := testkit.CPUTime(b)
 	for range b.N {
 		time.Sleep(span)
 	}
-	share := float64(cpuTime()-before) / float64(span) / float64(b.N) / float64(len(nodes))
+	share := float64(testkit.CPUTime(b)-before) / float64(span) / float64(b.N) / float64(len(nodes))
 	b.ReportMetric(100*share, "%core/node")
 }

@@ -53,7 +53,7 @@ func TestHandshakeFailuresAreRateLimitedWhateverTheirText(t *testing.T) {
 			c.handshakeFailed(err)
 			time.Sleep(time.Second)
 		}
-		if got := n.log.count("handshake failed"); got != 2 {
+		if got := n.log.Count("handshake failed"); got != 2 {
 			t.Errorf("%d log lines, want one for each direction", got)
 		}
 	})

@@ -1,13 +1,11 @@
 package peer
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"io"
 	"log/slog"
 	"net"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -16,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/testkit"
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 	"github.com/warrenmq/warren/cluster/security"
 )
@@ -34,32 +33,9 @@ type node struct {
 	server     *Server
 	conns      *Conns
 	transports *Transports
-	log        *syncBuffer
+	log        *testkit.Log
 	killed     atomic.Bool
 	stop       func()
-}
-
-type syncBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (s *syncBuffer) Write(p []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.b.Write(p)
-}
-
-func (s *syncBuffer) count(text string) int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return strings.Count(s.b.String(), text)
-}
-
-func (s *syncBuffer) String() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.b.String()
 }
 
 type nodeOption func(*Identity, *ServerConfig, *ConnsConfig, *TransportsConfig)
@@ -82,7 +58,7 @@ func startNode(t testing.TB, network *memconn.Network, serverID string, epoch ui
 func startNodeOn(t testing.TB, serverID string, epoch uint64, listen func() (net.Listener, error), resolver Resolver,
 	dial func(context.Context, string) (net.Conn, error), options ...nodeOption) *node {
 	t.Helper()
-	n := &node{id: serverID, log: &syncBuffer{}}
+	n := &node{id: serverID, log: &testkit.Log{}}
 	logger := slog.New(slog.NewTextHandler(n.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	n.identity = Identity{ServerID: serverID, Epoch: epoch, ClusterID: func() string { return "c1" }}
 	sc := ServerConfig{Logger: logger}

@@ -62,7 +62,7 @@ func TestNodesThatCannotReachEachOtherUseARelay(t *testing.T) {
 				if len(dead) > 0 {
 					t.Errorf("reported dead: %s", <-dead)
 				}
-				if leader.log.count(logRelayed) != 1 || leader.log.count(logDirect) != 0 || leader.log.count("handshake failed") != 0 {
+				if leader.log.Count(logRelayed) != 1 || leader.log.Count(logDirect) != 0 || leader.log.Count("handshake failed") != 0 {
 					t.Errorf("want one log line about the relay:\n%s", leader.log)
 				}
 			})
@@ -81,10 +81,10 @@ func TestDirectPathIsUsedAgainOnceItIsStable(t *testing.T) {
 			f.between(allow, a, b)
 			time.Sleep(5 * time.Second)
 		}
-		if a.log.count(logRelayed) != 1 || a.log.count(logDirect) != 0 {
+		if a.log.Count(logRelayed) != 1 || a.log.Count(logDirect) != 0 {
 			t.Fatalf("the route follows a flapping network:\n%s", a.log)
 		}
-		restored := func(n int) func() bool { return func() bool { return a.log.count(logDirect) == n } }
+		restored := func(n int) func() bool { return func() bool { return a.log.Count(logDirect) == n } }
 		await(t, "the direct path", 10*time.Second, restored(1))
 
 		time.Sleep(time.Second)
@@ -129,7 +129,7 @@ func TestSlowPeerIsNotRelayed(t *testing.T) {
 		time.Sleep(2500 * time.Millisecond)
 		f.network.Return(host(others[0]))
 		time.Sleep(5 * time.Second)
-		if a.log.count(logRelayed)+a.log.count("connection to peer closed") != 0 {
+		if a.log.Count(logRelayed)+a.log.Count("connection to peer closed") != 0 {
 			t.Errorf("the link was disturbed:\n%s", a.log)
 		}
 	})

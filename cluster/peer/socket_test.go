@@ -43,7 +43,7 @@ func TestKilledLeaderFailsOverImmediatelyOverSockets(t *testing.T) {
 	took := await(t, "a new leader", 2*time.Minute, func() bool { return leaderOf(rest) != nil })
 	stood := 0
 	for _, m := range rest {
-		stood += m.log.count("leader process appears to have exited; starting an election")
+		stood += m.log.Count("leader process appears to have exited; starting an election")
 	}
 	if stood == 0 {
 		t.Errorf("a new leader after %v: the heartbeat timeout was waited for", took)

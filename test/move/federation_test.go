@@ -36,28 +36,14 @@ func TestExchangeFederation(t *testing.T) {
 // federateExchange federates the topic exchange "down" in a new vhost from the exchange "up", and binds the queue "q"
 // to it. It returns the status of the running link.
 func federateExchange(up, down *Broker, vhost string) (link map[string]any) {
-	for _, b := range []*Broker{up, down} {
-		b.Do("PUT", "vhosts/"+vhost, `{}`)
-		b.Do("PUT", "permissions/"+vhost+"/guest", `{"configure":".*","write":".*","read":".*"}`)
-	}
-	uris, err := json.Marshal(up.URIs(vhost))
-	check(down.t, err)
+	uris := createVHosts(up, down, vhost)
 	down.Do("PUT", "exchanges/"+vhost+"/down", `{"type":"topic","durable":true}`)
 	down.Declare(vhost, "q", amqp.Table{"x-queue-type": "quorum"})
 	down.Do("POST", "bindings/"+vhost+"/e/down/q/q", `{"routing_key":"key.#"}`)
 	down.Do("PUT", "parameters/federation-upstream/"+vhost+"/u",
 		fmt.Sprintf(`{"value":{"uri":%s,"exchange":"up","reconnect-delay":1,"max-hops":2,"expires":3600000}}`, uris))
 	down.Do("PUT", "policies/"+vhost+"/p", `{"pattern":"^down$","definition":{"federation-upstream":"u"}}`)
-	Eventually(down.t, func() error {
-		var links []map[string]any
-		down.Get("federation-links/"+vhost, &links)
-		if len(links) != 1 || links[0]["status"] != "running" {
-			return fmt.Errorf("the links are %v", links)
-		}
-		link = links[0]
-		return nil
-	})
-	return link
+	return awaitFederationLink(down, vhost)
 }
 
 // describeExchangeLink runs a link, and describes its status, its objects on the upstream and a forwarded message.
@@ -120,7 +106,39 @@ func federateThroughKills(up, down *Broker, vhost string) {
 	stopConsumer := l.StartConsumer(down, vhost, "q", nil)
 	defer stopConsumer()
 	stopPublisher := l.StartPublisher(up, Route{VHost: vhost, Exchange: "up", Key: "key"}, *federationRate)
-	progress := func() { l.AwaitReceived(l.Counts().Missing + *federationMessages) }
+	killEachNode(up, down, func() { l.AwaitReceived(l.Counts().Missing + *federationMessages) })
+	stopPublisher()
+	down.t.Logf("%+v", l.CheckNoLoss())
+	down.Do("DELETE", "policies/"+vhost+"/p", "")
+}
+
+// createVHosts creates a vhost on both brokers, and returns the upstream's URIs as JSON.
+func createVHosts(up, down *Broker, vhost string) []byte {
+	for _, b := range []*Broker{up, down} {
+		b.Do("PUT", "vhosts/"+vhost, `{}`)
+		b.Do("PUT", "permissions/"+vhost+"/guest", `{"configure":".*","write":".*","read":".*"}`)
+	}
+	uris, err := json.Marshal(up.URIs(vhost))
+	check(down.t, err)
+	return uris
+}
+
+// awaitFederationLink waits until the only link of a vhost is running, and returns its status.
+func awaitFederationLink(down *Broker, vhost string) (link map[string]any) {
+	Eventually(down.t, func() error {
+		var links []map[string]any
+		down.Get("federation-links/"+vhost, &links)
+		if len(links) != 1 || links[0]["status"] != "running" {
+			return fmt.Errorf("the links are %v", links)
+		}
+		link = links[0]
+		return nil
+	})
+	return link
+}
+
+// killEachNode kills and restarts each node in turn. It calls progress whenever messages should be flowing.
+func killEachNode(up, down *Broker, progress func()) {
 	for _, b := range []*Broker{up, down} {
 		for i := range b.Nodes {
 			progress()
@@ -132,7 +150,4 @@ func federateThroughKills(up, down *Broker, vhost string) {
 		}
 	}
 	progress()
-	stopPublisher()
-	down.t.Logf("%+v", l.CheckNoLoss())
-	down.Do("DELETE", "policies/"+vhost+"/p", "")
 }

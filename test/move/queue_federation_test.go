@@ -1,7 +1,6 @@
 package move
 
 import (
-	"encoding/json"
 	"flag"
 	"fmt"
 	"strings"
@@ -35,25 +34,11 @@ func TestQueueFederation(t *testing.T) {
 
 // federateQueue federates the quorum queue "q" in a vhost, and returns the status of the running link.
 func federateQueue(up, down *Broker, vhost string) (link map[string]any) {
-	for _, b := range []*Broker{up, down} {
-		b.Do("PUT", "vhosts/"+vhost, `{}`)
-		b.Do("PUT", "permissions/"+vhost+"/guest", `{"configure":".*","write":".*","read":".*"}`)
-	}
-	uris, err := json.Marshal(up.URIs(vhost))
-	check(down.t, err)
+	uris := createVHosts(up, down, vhost)
 	down.Declare(vhost, "q", amqp.Table{"x-queue-type": "quorum"})
 	down.Do("PUT", "parameters/federation-upstream/"+vhost+"/u", fmt.Sprintf(`{"value":{"uri":%s,"reconnect-delay":1}}`, uris))
 	down.Do("PUT", "policies/"+vhost+"/p", `{"pattern":"^q$","apply-to":"queues","definition":{"federation-upstream":"u"}}`)
-	Eventually(down.t, func() error {
-		var links []map[string]any
-		down.Get("federation-links/"+vhost, &links)
-		if len(links) != 1 || links[0]["status"] != "running" {
-			return fmt.Errorf("the links are %v", links)
-		}
-		link = links[0]
-		return nil
-	})
-	return link
+	return awaitFederationLink(down, vhost)
 }
 
 // describeQueueLink runs a link, and describes its status, its queue and consumer on the upstream, and a forwarded message.
@@ -145,17 +130,7 @@ func federateQueueThroughKills(up, down *Broker, vhost string) {
 	stopConsumer := l.StartConsumer(down, vhost, "q", nil)
 	defer stopConsumer()
 	stopPublisher := l.StartPublisher(up, Route{VHost: vhost, Key: "q"}, *queueFederationRate)
-	for _, b := range []*Broker{up, down} {
-		for i := range b.Nodes {
-			l.AwaitReceived(*queueFederationMessages)
-			b.Crash(i)
-			if len(b.Nodes) > 1 {
-				l.AwaitReceived(*queueFederationMessages)
-			}
-			b.Restart()
-		}
-	}
-	l.AwaitReceived(*queueFederationMessages)
+	killEachNode(up, down, func() { l.AwaitReceived(*queueFederationMessages) })
 	stopPublisher()
 	down.t.Logf("%+v", l.CheckNoLoss())
 	down.Do("DELETE", "policies/"+vhost+"/p", "")

@@ -67,18 +67,8 @@ func TestRefusedSources(t *testing.T) {
 				}
 			}
 		}
-		r.expectQueueCount(2)
+		r.wantQueueCount(2)
 	})
-}
-
-func (r *rig) expectQueueCount(want int) {
-	r.t.Helper()
-	synctest.Wait()
-	got := 0
-	r.View(func(t *topology.Topology) { got = len(t.Queues("/")) })
-	if got != want {
-		r.t.Errorf("%d queues exist, want %d", got, want)
-	}
 }
 
 func TestVersion1Sources(t *testing.T) {
@@ -95,7 +85,7 @@ func TestVersion1Sources(t *testing.T) {
 			c.Send(0, &wire10.Detach{Handle: handle, Closed: true})
 			amqp10test.Expect[*wire10.Detach](c)
 		}
-		r.expectQueueCount(2)
+		r.wantQueueCount(2)
 	})
 }
 
@@ -157,10 +147,10 @@ func TestDynamicNodesAreDeletedWithTheirLinks(t *testing.T) {
 		r.Allow("nothing", ".*", ".*")
 		c.Send(0, &wire10.Detach{Handle: 1, Closed: true})
 		amqp10test.Expect[*wire10.Detach](c)
-		r.expectQueueCount(1)
+		r.wantQueueCount(1)
 		c.Send(0, &wire10.Attach{Name: "refused", Handle: 2, Role: wire10.Receiver, Source: &wire10.Source{Dynamic: true, Capabilities: temporary}})
 		expectCondition(t, amqp10test.Expect[*wire10.End](c).Error, wire10.UnauthorizedAccess)
-		r.expectQueueCount(0)
+		r.wantQueueCount(0)
 	})
 }
 
@@ -197,7 +187,7 @@ func TestDirectRepliesWithoutCreditAreDropped(t *testing.T) {
 		c.ExpectDrained(6, 0)
 		c.Send(0, &wire10.End{})
 		amqp10test.Expect[*wire10.End](c)
-		r.expectQueueCount(0)
+		r.wantQueueCount(0)
 	})
 }
 
