@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -74,9 +75,7 @@ func (c Config) withDefaults() Config {
 	if c.UnconfirmedBytes <= 0 {
 		c.UnconfirmedBytes = 16 << 20
 	}
-	if c.PublishTimeout == 0 {
-		c.PublishTimeout = 30 * time.Second
-	}
+	c.PublishTimeout = cmp.Or(c.PublishTimeout, 30*time.Second)
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}

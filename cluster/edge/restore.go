@@ -41,7 +41,7 @@ func restoreStatus(ctx context.Context, engine *leader.Engine, id queue.ID) (*pb
 // flight, and resends them to a new leader. It needs no session, because the queue recognizes a repeated batch.
 // If next fails, the batches before the failure are still applied.
 func (e *Edge) Restore(ctx context.Context, id queue.ID, next func() ([]byte, error)) error {
-	r := restorer{e: e, id: id, next: next, progressed: time.Now()}
+	r := restorer{e: e, next: next, progressed: time.Now()}
 	for tries := 0; ; tries++ {
 		t, ok := e.target(id)
 		if !ok {
@@ -66,7 +66,6 @@ func (e *Edge) Restore(ctx context.Context, id queue.ID, next func() ([]byte, er
 // restorer is the state of one call of Restore.
 type restorer struct {
 	e    *Edge
-	id   queue.ID
 	next func() ([]byte, error)
 
 	ended      error     // what next returned last, if that was an error or io.EOF

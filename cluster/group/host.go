@@ -160,9 +160,7 @@ func NewHost(cfg Config) (*Host, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	if cfg.HeartbeatTimeout == 0 {
-		cfg.HeartbeatTimeout = time.Second
-	}
+	cfg.HeartbeatTimeout = cmp.Or(cfg.HeartbeatTimeout, time.Second)
 	if cfg.Logger == nil {
 		cfg.Logger = slog.Default()
 	}

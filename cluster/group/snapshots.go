@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -26,21 +27,11 @@ type SnapshotLimits struct {
 }
 
 func (l SnapshotLimits) withDefaults() SnapshotLimits {
-	if l.Bytes == 0 {
-		l.Bytes = 32 << 20
-	}
-	if l.Entries == 0 {
-		l.Entries = 16 << 10
-	}
-	if l.Trailing == 0 {
-		l.Trailing = 16 << 20
-	}
-	if l.TrailingEmpty == 0 {
-		l.TrailingEmpty = 256 << 10
-	}
-	if l.TrailingHeld == 0 {
-		l.TrailingHeld = 1 << 30
-	}
+	l.Bytes = cmp.Or(l.Bytes, 32<<20)
+	l.Entries = cmp.Or(l.Entries, 16<<10)
+	l.Trailing = cmp.Or(l.Trailing, 16<<20)
+	l.TrailingEmpty = cmp.Or(l.TrailingEmpty, 256<<10)
+	l.TrailingHeld = cmp.Or(l.TrailingHeld, 1<<30)
 	return l
 }
 

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -46,27 +47,13 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	if c.SegmentBytes == 0 {
-		c.SegmentBytes = 32 << 20
-	}
-	if c.CacheBytes == 0 {
-		c.CacheBytes = 48 << 20
-	}
-	if c.ReadAheadBytes == 0 {
-		c.ReadAheadBytes = 1 << 20
-	}
-	if c.OpenFiles == 0 {
-		c.OpenFiles = 128
-	}
-	if c.StallTimeout == 0 {
-		c.StallTimeout = stall.DefaultTimeout
-	}
-	if c.ReclaimBytes == 0 {
-		c.ReclaimBytes = 64 << 20
-	}
-	if c.ScrubBytes == 0 {
-		c.ScrubBytes = 4 << 20
-	}
+	c.SegmentBytes = cmp.Or(c.SegmentBytes, 32<<20)
+	c.CacheBytes = cmp.Or(c.CacheBytes, 48<<20)
+	c.ReadAheadBytes = cmp.Or(c.ReadAheadBytes, 1<<20)
+	c.OpenFiles = cmp.Or(c.OpenFiles, 128)
+	c.StallTimeout = cmp.Or(c.StallTimeout, stall.DefaultTimeout)
+	c.ReclaimBytes = cmp.Or(c.ReclaimBytes, 64<<20)
+	c.ScrubBytes = cmp.Or(c.ScrubBytes, 4<<20)
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}

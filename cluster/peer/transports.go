@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -56,12 +57,8 @@ func NewTransports(cfg TransportsConfig, server *Server) (*Transports, error) {
 	if cfg.Identity.ServerID == "" || cfg.Conns == nil || server == nil {
 		return nil, errors.New("peer: transports require Identity, Conns and a server")
 	}
-	if cfg.Lease == 0 {
-		cfg.Lease = 500 * time.Millisecond
-	}
-	if cfg.CallTimeout == 0 {
-		cfg.CallTimeout = time.Second
-	}
+	cfg.Lease = cmp.Or(cfg.Lease, 500*time.Millisecond)
+	cfg.CallTimeout = cmp.Or(cfg.CallTimeout, time.Second)
 	if cfg.InFlight < 1 {
 		cfg.InFlight = 2
 	}

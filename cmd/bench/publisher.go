@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/cmd/internal/wait"
 )
 
 const (
@@ -216,10 +217,7 @@ func (p *publisher) settle(tag uint64, multiple, confirmed bool) error {
 	} else {
 		s.nacked.Add(n)
 	}
-	select {
-	case p.confirmed <- struct{}{}:
-	default:
-	}
+	wait.Signal(p.confirmed)
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -40,9 +41,7 @@ type Warren struct {
 
 // New makes a cluster in a temporary folder without starting it.
 func New(o Options) (*Warren, error) {
-	if o.Size == 0 {
-		o.Size = 3
-	}
+	o.Size = cmp.Or(o.Size, 3)
 	bin := o.Binary
 	if bin == "" {
 		var err error
@@ -136,9 +135,7 @@ func (w *Warren) Stranger(name string, o Options, seeds []string) (*Node, error)
 	if err != nil {
 		return nil, err
 	}
-	if o.Size == 0 {
-		o.Size = w.Opts.Size
-	}
+	o.Size = cmp.Or(o.Size, w.Opts.Size)
 	other := &Warren{Opts: o, binary: w.binary}
 	other.Dir = w.Dir
 	n, err := other.node(name, gossip, append([]string{gossip}, seeds...))

@@ -27,7 +27,6 @@ type address struct {
 	v1                   bool
 	hasKey               bool // false if each message's subject is the routing key or the queue name
 	declare              bool // the queue is declared if it does not exist
-	bare                 bool // a plain name
 	topic                bool // a JMS topic, which accepts a message that has no subscriber
 }
 
@@ -77,7 +76,7 @@ func parseAddressV1(text string) (a address, ok bool) {
 	n, last := len(parts), parts[len(parts)-1]
 	switch {
 	case n == 1:
-		a = address{kind: addressQueue, queue: last, declare: true, bare: true}
+		a = address{kind: addressQueue, queue: last, declare: true}
 	case parts[0] != "":
 		return a, false
 	case n == 2 && last == "queue":

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/forward"
+	"github.com/warrenmq/warren/cmd/internal/wait"
 )
 
 // maxHeldBytes bounds the messages that are held back until their consumer has read all of its share.
@@ -77,10 +78,7 @@ func (q *Queue) Ack(tags []uint64) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.acks = append(q.acks, tags...)
-	select {
-	case q.acked <- struct{}{}:
-	default:
-	}
+	wait.Signal(q.acked)
 	return nil
 }
 
