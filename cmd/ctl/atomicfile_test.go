@@ -14,9 +14,7 @@ func TestAtomicFileNeverReplacesAFileThatAppearsMeanwhile(t *testing.T) {
 	var files []*atomicFile
 	for _, text := range []string{"first", "second"} {
 		f, err := createAtomic(path, false)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		f.unsynced = syncEvery // the write starts a background sync
 		if _, err := f.Write([]byte(text)); err != nil {
 			t.Fatal(err)

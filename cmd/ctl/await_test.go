@@ -24,15 +24,9 @@ func TestWaitRepeatsTheNodeLookup(t *testing.T) {
 	if _, err := lines.ReadString('\n'); err != nil { // the command is now waiting for the file
 		t.Fatal(err)
 	}
-	if err := os.Mkdir("data", 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Symlink((&fake{}).serve(t), "data/node1"); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile("pid", fmt.Append(nil, os.Getpid()), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Mkdir("data", 0o755))
+	must(t, os.Symlink((&fake{}).serve(t), "data/node1"))
+	must(t, os.WriteFile("pid", fmt.Append(nil, os.Getpid()), 0o644))
 	rest, err := io.ReadAll(lines)
 	if got := <-code; got != 0 || err != nil {
 		t.Errorf("exit code %d, %v: %s", got, err, rest)

@@ -59,14 +59,10 @@ func (f *fake) serve(t *testing.T) (dir string) {
 func serve(t *testing.T, h http.Handler) (dir string) {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "ctl") // a socket's path must be short
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	ln, err := net.Listen("unix", filepath.Join(dir, control.Socket))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	server := &http.Server{Handler: h}
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(ln) }()

@@ -111,9 +111,7 @@ func TestTheEmptyRoutingKeyIsSelectedOnOlderNodes(t *testing.T) {
 func TestPasswordFilesMayHaveAByteOrderMark(t *testing.T) {
 	to := target{passwordFile: filepath.Join(t.TempDir(), "password"), env: func(string) string { return "" }}
 	for _, text := range []string{"pw\n", "\ufeffpw\r\n", "\xff\xfep\x00w\x00\r\x00\n\x00", "\xfe\xff\x00p\x00w"} {
-		if err := os.WriteFile(to.passwordFile, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(to.passwordFile, []byte(text), 0o600))
 		if got, err := to.userPassword(); got != "pw" || err != nil {
 			t.Errorf("%q: %q, %v", text, got, err)
 		}

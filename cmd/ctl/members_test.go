@@ -50,9 +50,7 @@ func TestDrainAndRevive(t *testing.T) {
 		n.shows(t, "groups at home", atHome)
 	}
 	conn, err := a.dial("guest", "guest", "/")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer conn.Close()
 	closed := conn.NotifyClose(make(chan *amqp.Error, 1))
 	a.do(t, "drain")

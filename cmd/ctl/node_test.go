@@ -94,15 +94,11 @@ func TestCommandsAgainstARealNode(t *testing.T) {
 	refused(t, err, 530, "access to vhost 'v' refused for user 'u'")
 	do("set_permissions", "-p", "v", "u", ".*", ".*", ".*")
 	c, err := n.dial("u", "p", "v")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer c.Close()
 	closed := c.NotifyClose(make(chan *amqp.Error, 1))
 	ch, err := c.Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if _, err := ch.QueueDeclare("q", true, false, false, false, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -175,17 +171,13 @@ func TestCommandsAgainstARealNode(t *testing.T) {
 func publishUnderAlarm(t *testing.T, n realNode, c *amqp.Connection, ch *amqp.Channel) {
 	t.Helper()
 	blockings := c.NotifyBlocked(make(chan amqp.Blocking, 2))
-	if err := ch.Confirm(false); err != nil {
-		t.Fatal(err)
-	}
+	must(t, ch.Confirm(false))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	n.do(t, "set_vm_memory_high_watermark", "absolute", "2")
 	n.until(t, "Memory alarm on node n1", "cluster_status") // the alarm is raised asynchronously
 	confirm, err := ch.PublishWithDeferredConfirm("", "q", false, false, amqp.Publishing{Body: []byte("x")})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if b := <-blockings; !b.Active || b.Reason != "low on memory" {
 		t.Errorf("blocked: %+v", b)
 	}
@@ -217,14 +209,10 @@ func TestLimitsOfTheCluster(t *testing.T) {
 	open := func(n realNode, vhost string) *amqp.Channel {
 		t.Helper()
 		c, err := n.dial("guest", "guest", vhost)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		t.Cleanup(func() { c.Close() })
 		ch, err := c.Channel()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return ch
 	}
 	here, there := open(nodes[0], "/"), open(nodes[1], "v")
@@ -234,9 +222,7 @@ func TestLimitsOfTheCluster(t *testing.T) {
 	if _, err := there.QueueDeclare("b", false, false, true, false, nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := there.ExchangeDeclare("x", "fanout", true, false, false, false, nil); err != nil {
-		t.Fatal(err)
-	}
+	must(t, there.ExchangeDeclare("x", "fanout", true, false, false, false, nil))
 	if _, err := there.Consume("amq.rabbitmq.reply-to", "", true, false, false, false, nil); err != nil {
 		t.Errorf("replies are limited: %v", err)
 	}
@@ -261,20 +247,14 @@ func TestConsumersOfAllNodes(t *testing.T) {
 	consume := func(n realNode, tag string) *amqp.Channel {
 		t.Helper()
 		c, err := n.dial("guest", "guest", "/")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		t.Cleanup(func() { c.Close() })
 		ch, err := c.Channel()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if _, err := ch.QueueDeclare("q", true, false, false, false, amqp.Table{"x-single-active-consumer": true}); err != nil {
 			t.Fatal(err)
 		}
-		if err := ch.Qos(7, 0, false); err != nil {
-			t.Fatal(err)
-		}
+		must(t, ch.Qos(7, 0, false))
 		if _, err := ch.Consume("q", tag, false, false, false, false, amqp.Table{"x-priority": int32(1)}); err != nil {
 			t.Fatal(err)
 		}
@@ -292,9 +272,7 @@ func TestConsumersOfAllNodes(t *testing.T) {
 	if lines := list(); !slices.Equal(lines, want) {
 		t.Errorf("list_consumers: %q, want %q", lines, want)
 	}
-	if err := first.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, first.Close())
 	nodes[0].until(t, "q\tsecond\ttrue\tsingle_active", columns...)
 	out := nodes[0].do(t, "list_consumers")
 	if header := "queue_name\tchannel_pid\tconsumer_tag\tack_required\tprefetch_count\tactive\targuments\n"; !strings.HasPrefix(out, header) ||
@@ -312,9 +290,7 @@ func TestCommandsAgainstThreeRealNodes(t *testing.T) {
 	n1.do(t, "set_permissions", "-p", "v", "guest", ".*", ".*", ".*")
 	n1.do(t, "set_vhost_limits", "-p", "v", `{"max-connections":1}`)
 	c1, err := n1.dial("guest", "guest", "v")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	closed := c1.NotifyClose(make(chan *amqp.Error, 1))
 	_, err = n2.dial("guest", "guest", "v")
 	refused(t, err, 530, "access to vhost 'v' refused for user 'guest': connection limit (1) is reached")
@@ -331,41 +307,31 @@ func TestCommandsAgainstThreeRealNodes(t *testing.T) {
 	open := func(n realNode) (*amqp.Connection, *amqp.Channel, error) {
 		t.Helper()
 		c, err := n.dial("guest", "guest", "/")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		t.Cleanup(func() { c.Close() })
 		ch, err := c.Channel()
 		return c, ch, err
 	}
 	c1, ch1, err := open(n1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	_, _, err = open(n2)
 	refused(t, err, 530, "number of channels opened for user 'guest' has reached the maximum allowed user limit of 1")
 	n2.do(t, "clear_user_limits", "guest", "all")
 
 	// An alarm on n2 blocks publishes to its queues through any node. The queues on n1 are unaffected.
 	_, ch2, err := open(n2)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for name, ch := range map[string]*amqp.Channel{"q1": ch1, "q2": ch2} {
 		if _, err := ch.QueueDeclare(name, false, false, false, false, nil); err != nil { // a transient queue lives on the declaring node
 			t.Fatal(err)
 		}
 	}
 	blockings := c1.NotifyBlocked(make(chan amqp.Blocking, 2))
-	if err := ch1.Confirm(false); err != nil {
-		t.Fatal(err)
-	}
+	must(t, ch1.Confirm(false))
 	publish := func(queue string) *amqp.DeferredConfirmation {
 		t.Helper()
 		confirm, err := ch1.PublishWithDeferredConfirm("", queue, false, false, amqp.Publishing{Body: []byte("x")})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		return confirm
 	}
 	begin := time.Now()
@@ -406,14 +372,10 @@ func TestARevokedPermissionEndsConsumersOnEveryNode(t *testing.T) {
 	var cancelled []chan string
 	for _, n := range nodes {
 		conn, err := n.dial("u", "secret", "/")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		defer conn.Close()
 		ch, err := conn.Channel()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if _, err := ch.QueueDeclare("q", true, false, false, false, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -429,5 +391,12 @@ func TestARevokedPermissionEndsConsumersOnEveryNode(t *testing.T) {
 		case <-time.After(time.Minute):
 			t.Errorf("the consumer at node %d goes on", i+1)
 		}
+	}
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

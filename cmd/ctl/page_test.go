@@ -16,9 +16,7 @@ import (
 // commands, flags and arguments must exist.
 func TestCommandsShownInTheUIExist(t *testing.T) {
 	files, err := filepath.Glob("../../broker/management/ui/static/*/*.js")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	commands := map[string]*command{}
 	for _, c := range (&Tool{}).commands() {
 		commands[c.name()] = c
@@ -26,9 +24,7 @@ func TestCommandsShownInTheUIExist(t *testing.T) {
 	shown := 0
 	for _, file := range files {
 		b, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		for _, call := range callsOf("ctl", string(b)) {
 			names := namesIn(call[0], string(b))
 			if len(names) == 0 {

@@ -13,9 +13,7 @@ import (
 func TestPluginsOfARunningNode(t *testing.T) {
 	t.Parallel()
 	address, err := testports.Address()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	n := live.Start(t, node.Config{Protocols: node.Protocols{MQTT: node.Listeners{Listen: address}, STOMP: node.Listeners{Listen: node.Nowhere}}}, "n1")[0]
 	check := func(command string, code int, want string) {
 		t.Helper()
@@ -36,9 +34,7 @@ func TestPluginsOfARunningNode(t *testing.T) {
 	check("plugins set rabbitmq_web_amqp", 0, "stopped 1 plugins.\nstarted 1 plugins.")
 	check("check_protocol_listener mqtt", exitUnavailable, "No listener")
 	busy, err := net.Listen("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	check("plugins enable rabbitmq_mqtt", exitUnavailable, address+" is in use by another process")
 	busy.Close()
 	check("plugins is_enabled rabbitmq_mqtt", exitUnavailable, "not enabled")

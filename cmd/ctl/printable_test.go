@@ -13,9 +13,7 @@ const hostileName = "a\x1b[2J\a\b\x7f\u009b\r\u202e\u2066\u200f\u061cz"
 
 func TestControlCharactersDoNotReachTheTerminal(t *testing.T) {
 	name, err := json.Marshal(hostileName)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	dir := (&fake{answers: map[string]string{
 		"GET /api/users":      `[{"name":` + string(name) + `,"tags":[` + string(name) + `,{` + string(name) + `:1}]}]`,
 		"DELETE /api/users/u": `400 {"reason":` + string(name) + `}`,

@@ -20,17 +20,11 @@ func terminal(t *testing.T) (side *os.File, written func() string) {
 		t.Skipf("no terminals here: %v", err)
 	}
 	t.Cleanup(func() { master.Close() })
-	if err := unix.IoctlSetPointerInt(int(master.Fd()), unix.TIOCSPTLCK, 0); err != nil {
-		t.Fatal(err)
-	}
+	must(t, unix.IoctlSetPointerInt(int(master.Fd()), unix.TIOCSPTLCK, 0))
 	n, err := unix.IoctlGetInt(int(master.Fd()), unix.TIOCGPTN)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	side, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	read := make(chan string, 1)
 	go func() {
 		b, _ := io.ReadAll(master) // ends with an error when the other side is closed
@@ -104,9 +98,7 @@ func TestProgressIsShownOnATerminal(t *testing.T) {
 // A redrawn view must neither wrap nor scroll, or the next view would appear below it.
 func TestAViewFitsItsTerminal(t *testing.T) {
 	side, written := terminal(t)
-	if err := unix.IoctlSetWinsize(int(side.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 30, Col: 60}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, unix.IoctlSetWinsize(int(side.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 30, Col: 60}))
 	columns, lines := screen(side)
 	if columns != 60 || lines != 30 {
 		t.Errorf("%d columns and %d lines", columns, lines)

@@ -20,26 +20,20 @@ import (
 // The expected formats are those of RabbitMQ 4.2.5.
 func TestSTOMPAndMQTTClientsAreVisible(t *testing.T) {
 	t.Parallel()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	addresses, err := testports.Addresses(3)
-	must(err)
+	must(t, err)
 	started := live.Start(t, node.Config{
 		Protocols: node.Protocols{STOMP: node.Listeners{Listen: addresses[0]}, MQTT: node.Listeners{Listen: addresses[1]}}, Metrics: addresses[2],
 	}, "n1")[0]
 	n, deadline := realNode{started.Dir, started.AMQP}, time.Now().Add(2*time.Minute)
 
 	stomp, err := stompclient.Dial(addresses[0], time.Minute, "login:guest", "passcode:guest", "heart-beat:90000,0")
-	must(err)
+	must(t, err)
 	defer stomp.Close()
-	must(stomp.Conn.SetDeadline(deadline))
-	must(stomp.Send("SUBSCRIBE", nil, "id:1", "destination:/queue/q", "receipt:1"))
+	must(t, stomp.Conn.SetDeadline(deadline))
+	must(t, stomp.Send("SUBSCRIBE", nil, "id:1", "destination:/queue/q", "receipt:1"))
 	_, err = stomp.Expect("RECEIPT")
-	must(err)
+	must(t, err)
 
 	expect := func(c *mqttclient.Client, want string) {
 		t.Helper()
@@ -50,13 +44,13 @@ func TestSTOMPAndMQTTClientsAreVisible(t *testing.T) {
 	subscriber := func(v packet.Version, connect packet.Connect, qos packet.Options, suback string) *mqttclient.Client {
 		t.Helper()
 		conn, err := net.Dial("tcp", addresses[1])
-		must(err)
+		must(t, err)
 		t.Cleanup(func() { conn.Close() })
-		must(conn.SetDeadline(deadline))
+		must(t, conn.SetDeadline(deadline))
 		c := mqttclient.New(conn, v)
 		_, err = c.Connect(connect)
-		must(err)
-		must(c.Send(mqttclient.Subscribe(connect.ClientID, qos)))
+		must(t, err)
+		must(t, c.Send(mqttclient.Subscribe(connect.ClientID, qos)))
 		expect(c, suback)
 		return c
 	}
@@ -64,7 +58,7 @@ func TestSTOMPAndMQTTClientsAreVisible(t *testing.T) {
 	connect := mqttclient.Persistent("meter")
 	connect.Properties = connect.Properties.AppendUser("k", "v")
 	meter := subscriber(packet.V5, connect, 1, "SUBACK #1 0x01")
-	must(meter.Send(mqttclient.Publish(1, "lamp", "on", 1)))
+	must(t, meter.Send(mqttclient.Publish(1, "lamp", "on", 1)))
 	expect(meter, "PUBACK #1")
 	expect(lamp, "PUBLISH lamp=on q0")
 
@@ -104,10 +98,10 @@ func TestSTOMPAndMQTTClientsAreVisible(t *testing.T) {
 					t.Fatalf("%s lacks %s:\n%s", url, want, body)
 				}
 				response, err := http.Get(url)
-				must(err)
+				must(t, err)
 				b, err := io.ReadAll(response.Body)
 				response.Body.Close()
-				must(err)
+				must(t, err)
 				body = string(b)
 			}
 		}

@@ -56,14 +56,10 @@ func TestScriptsOfACluster(t *testing.T) {
 // runScripts runs the scripts of a testdata directory in order, because they share one node.
 func runScripts(t *testing.T, folder string, n live.Node, more map[string]string) {
 	conn, err := amqp.Dial("amqp://guest:guest@" + n.AMQP)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer conn.Close()
 	files, err := filepath.Glob("testdata/" + folder + "/*.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for _, file := range files {
 		testscript.RunT(serial{t}, testscript.Params{
 			Files: []string{file}, UpdateScripts: *update, RequireExplicitExec: true,
@@ -164,9 +160,7 @@ func fill(conn *amqp.Connection, args []string) error {
 
 func TestEveryCommandIsInAScript(t *testing.T) {
 	files, err := filepath.Glob("testdata/script/*.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	var names []string
 	for _, c := range allCommands() {
 		names = append(names, c.name())
@@ -174,9 +168,7 @@ func TestEveryCommandIsInAScript(t *testing.T) {
 	run := make(map[string]bool)
 	for _, file := range files {
 		b, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		for line := range strings.Lines(string(b)) {
 			run[ranBy(line, names)] = true
 		}

@@ -32,9 +32,7 @@ func TestAMQP10ClientsAreVisibleThroughAnotherNode(t *testing.T) {
 	await(`Cluster level: ([3-9]|\d\d)`, func() string { return realNode{nodes[0].Dir, nodes[0].AMQP}.do(t, "status") })
 
 	conn, err := net.Dial("tcp", nodes[0].AMQP)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	c := amqp10test.New(t, conn).Connect()
 	stream := wire10.Map{{Key: "arguments", Value: wire10.Map{{Key: "x-queue-type", Value: "stream"}}}}
 	if status, body := c.AttachManagement(0, 1).Do("PUT", "/queues/s", stream); status != "201" || !regexp.MustCompile(`\{replicas [^}]*\[n[12]`).MatchString(fmt.Sprint(body)) {
@@ -70,14 +68,10 @@ func TestAMQP10ClientsAreVisibleThroughAnotherNode(t *testing.T) {
 	} {
 		await(want, func() string {
 			response, err := http.Get("http://guest:guest@" + nodes[1].HTTP + "/api/" + path)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			defer response.Body.Close()
 			body, err := io.ReadAll(response.Body)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			return string(body)
 		})
 	}

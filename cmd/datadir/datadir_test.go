@@ -10,9 +10,7 @@ import (
 
 func TestDataWithoutAnIdentityIsRefused(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.MkdirAll(filepath.Join(dir, "log", "1"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.MkdirAll(filepath.Join(dir, "log", "1"), 0o700))
 	if _, err := Open(dir, "n"); err == nil || !strings.Contains(err.Error(), "no node.json") {
 		t.Fatalf("Open: %v", err)
 	}
@@ -20,13 +18,9 @@ func TestDataWithoutAnIdentityIsRefused(t *testing.T) {
 
 func TestANewDiskMayBeMountedForTheLog(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.MkdirAll(filepath.Join(dir, "log", "lost+found"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.MkdirAll(filepath.Join(dir, "log", "lost+found"), 0o700))
 	d, err := Open(dir, "n")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	if err := d.Close(); err != nil {
 		t.Error(err)
 	}
@@ -35,9 +29,7 @@ func TestANewDiskMayBeMountedForTheLog(t *testing.T) {
 func TestDirKeepsItsIdentityAndCountsStarts(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	d, err := Open(dir, "n")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	incarnation := d.Incarnation()
 	if d.Epoch() != 1 || len(incarnation) != 16 {
 		t.Fatalf("epoch %d, incarnation %q", d.Epoch(), incarnation)
@@ -48,15 +40,11 @@ func TestDirKeepsItsIdentityAndCountsStarts(t *testing.T) {
 	if _, err := Open(dir, "n"); err == nil || !strings.Contains(err.Error(), "in use") {
 		t.Errorf("a second process: %v", err)
 	}
-	if err := d.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, d.Close())
 	if d, err = Open(dir, "n"); err != nil || d.Epoch() != 2 || d.Incarnation() != incarnation {
 		t.Fatalf("again: %v", err)
 	}
-	if err := d.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, d.Close())
 	if _, err := Open(dir, "other"); err == nil || !strings.Contains(err.Error(), `belongs to node "n"`) {
 		t.Errorf("under another name: %v", err)
 	}
@@ -65,11 +53,16 @@ func TestDirKeepsItsIdentityAndCountsStarts(t *testing.T) {
 		`{"format": 1, "name": "n", "incarnation": "x", "epoch": 1}`:                "not a valid Warren node identity",
 		`{"format"`: "node.json",
 	} {
-		if err := os.WriteFile(filepath.Join(dir, "node.json"), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(filepath.Join(dir, "node.json"), []byte(text), 0o600))
 		if _, err := Open(dir, "n"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", text, err, want)
 		}
+	}
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -15,22 +15,14 @@ import (
 func TestGroupsCreatedAfterALossAreIntact(t *testing.T) {
 	dir := t.TempDir()
 	entries := filepath.Join(dir, "log")
-	if err := os.Mkdir(entries, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(entries, "0000000000000001.seg"), bytes.Repeat([]byte("damaged "), 1<<10), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Mkdir(entries, 0o700))
+	must(t, os.WriteFile(filepath.Join(entries, "0000000000000001.seg"), bytes.Repeat([]byte("damaged "), 1<<10), 0o600))
 	l, err := log.Open(log.OSFS(), entries, log.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer l.Close()
 	s := &Stores{Path: dir, Log: l, OpenHardState: func(path string) (HardState, error) { return stable.Open(path, 0) }}
 	path := filepath.Join(dir, "groups.db")
-	if err := s.recreateHardState(path); err != nil {
-		t.Fatal(err)
-	}
+	must(t, s.recreateHardState(path))
 	if s.HardState, err = stable.Open(path, 0); err != nil {
 		t.Fatal(err)
 	}
@@ -39,9 +31,7 @@ func TestGroupsCreatedAfterALossAreIntact(t *testing.T) {
 		t.Error("the loss is bounded before the groups are known")
 	}
 	for _, groups := range [][]meta.GroupInfo{{{ID: 3}, {ID: 7}}, {{ID: 3}, {ID: 7}, {ID: 8}}} {
-		if err := s.BoundLoss(groups); err != nil {
-			t.Fatal(err)
-		}
+		must(t, s.BoundLoss(groups))
 		if !s.MayHaveLost(7) || s.MayHaveLost(8) {
 			t.Errorf("with groups up to %d: may have lost 7: %v, 8: %v", groups[len(groups)-1].ID, s.MayHaveLost(7), s.MayHaveLost(8))
 		}

@@ -13,26 +13,20 @@ func TestInterruptedResetIsFinishedByTheNextStart(t *testing.T) {
 	then := Plan{Cluster: "c", Through: Seed{"n1:7946", "n1"}}
 	for gone := range len(ours) + 1 { // how far the previous start got
 		dir := t.TempDir()
-		must := func(err error) {
-			t.Helper()
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
 		open := func() *Dir {
 			t.Helper()
 			d, err := Open(dir, "n")
-			must(err)
-			must(d.Close())
+			must(t, err)
+			must(t, d.Close())
 			return d
 		}
 		exists := func(file string) bool { _, err := os.Stat(filepath.Join(dir, file)); return err == nil }
 		old := open()
 		for _, file := range slices.Concat(ours[gone:], foreign) {
-			must(os.MkdirAll(filepath.Dir(filepath.Join(dir, file)), 0o750))
-			must(os.WriteFile(filepath.Join(dir, file), nil, 0o600))
+			must(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, file)), 0o750))
+			must(t, os.WriteFile(filepath.Join(dir, file), nil, 0o600))
 		}
-		must(old.MarkForReset(then))
+		must(t, old.MarkForReset(then))
 		if _, err := Open(dir, "other"); err == nil || !exists(resetFile) {
 			t.Errorf("a node with another name emptied the directory: %v", err)
 		}
@@ -52,7 +46,7 @@ func TestInterruptedResetIsFinishedByTheNextStart(t *testing.T) {
 		if seeds, err := again.Seeds(); err != nil || again.Incarnation() != d.Incarnation() || again.Plan() != then || !slices.Equal(seeds, []Seed{then.Through}) {
 			t.Errorf("the next start has %+v and seeds %v, %v; want %+v", again.id, seeds, err, then)
 		}
-		must(open().ClearPlan())
+		must(t, open().ClearPlan())
 		if plan := open().Plan(); plan != (Plan{}) {
 			t.Errorf("a node with a cluster has the plan %+v", plan)
 		}
@@ -61,13 +55,9 @@ func TestInterruptedResetIsFinishedByTheNextStart(t *testing.T) {
 
 func TestNewIdentityDiscardsOldSeeds(t *testing.T) {
 	old := Dir{path: t.TempDir()}
-	if err := old.SaveSeeds([]Seed{{"n1:7946", "n1"}}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, old.SaveSeeds([]Seed{{"n1:7946", "n1"}}))
 	d, err := Open(old.path, "n")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer d.Close()
 	if seeds, err := d.Seeds(); err != nil || len(seeds) > 0 {
 		t.Errorf("seeds %v, %v", seeds, err)

@@ -22,12 +22,8 @@ func TestInterruptedBenchPrintsItsResultAndCleansUp(t *testing.T) {
 	var out strings.Builder
 	cmd.Stdout = &out
 	stderr, err := cmd.StderrPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, cmd.Start())
 	progress := bufio.NewReader(stderr)
 	if line, err := progress.ReadString('\n'); !strings.HasPrefix(line, "Running ") {
 		t.Errorf("first line %q, %v", line, err)

@@ -12,9 +12,7 @@ import (
 func TestConfigCheckReportsAllErrors(t *testing.T) {
 	folder := t.TempDir()
 	for name, text := range map[string]string{"1.conf": "heart_beat = 1\nraft.data_dir = /x\n", "2.conf": "expect = 3\nframe_max = x\n", "3": "not read"} {
-		if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600))
 	}
 	out, err := run("config", "check", folder)
 	want := strings.ReplaceAll(`warning: F/1.conf:2: raft.data_dir has no effect in Warren
@@ -24,9 +22,7 @@ error: F/2.conf:2: frame_max: invalid limit: "x" must be a size such as 50MB
 	if err == nil || out != want {
 		t.Errorf("%v\n%s\nwant\n%s", err, out, want)
 	}
-	if err := os.WriteFile(filepath.Join(folder, "1.conf"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(filepath.Join(folder, "1.conf"), nil, 0o600))
 	out, err = run("config", "check", filepath.Join(folder, "1.conf"))
 	if err != nil || out != "configuration is valid: "+filepath.Join(folder, "1.conf")+"\n" {
 		t.Errorf("%v\n%s", err, out)

@@ -13,9 +13,7 @@ func TestANodeStartsWithTheDefinitionsThatCanBeImported(t *testing.T) {
 	dir, data := t.TempDir(), t.TempDir()
 	const file = "\ufeff" + `{"exchanges":[{"vhost":"/","name":"latest","type":"x-lvc"}],"queues":[{"vhost":"/","name":"q"}],
 		"permissions":[{"user":"absent","vhost":"/","configure":"","write":"","read":""}]}`
-	if err := os.WriteFile(filepath.Join(dir, "definitions.json"), []byte(file), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(filepath.Join(dir, "definitions.json"), []byte(file), 0o600))
 	out, ctx, _ := serve(t, "--config", "none", "--data", data, "--listen", "127.0.0.1:0", "--definitions", dir)
 	for _, want := range []string{`exchange \"latest\"`, `user \"absent\"`, "definitions import incomplete"} {
 		if !strings.Contains(out.String(), want) {

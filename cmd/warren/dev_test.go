@@ -19,18 +19,14 @@ func (closer) Close() error { return nil }
 func TestDevLocksItsDataDirectory(t *testing.T) {
 	data := t.TempDir()
 	first, err := lockDataDir(data, "127.0.0.1:15772")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	var out strings.Builder
 	second := dev{nodes: 1, data: data, out: &out}
 	want := fmt.Sprintf("process %d is already running a cluster in %s (management UI: http://127.0.0.1:15772); stop it with Ctrl-C, or use a different --data and --offset", os.Getpid(), data)
 	if err := second.run(t.Context()); err == nil || err.Error() != want || out.Len() > 0 {
 		t.Errorf("the second cluster printed %q and %v, want the error %q", out.String(), err, want)
 	}
-	if err := first.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, first.Close())
 	third, err := lockDataDir(data, "127.0.0.1:15672")
 	if err != nil {
 		t.Fatalf("after the first cluster stopped: %v", err)
@@ -62,9 +58,7 @@ func TestDevReportsWhyANodeExited(t *testing.T) {
 
 func TestDevSkipsProtocolPortsThatItCannotUse(t *testing.T) {
 	busy, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer busy.Close()
 	var out strings.Builder
 	d := dev{out: &out, offset: busy.Addr().(*net.TCPAddr).Port - 1884} // STOMP is then out of range

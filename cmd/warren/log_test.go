@@ -22,22 +22,16 @@ func writeLog(t *testing.T) (folder string) {
 	t.Helper()
 	folder = t.TempDir()
 	l, err := log.Open(log.OSFS(), filepath.Join(folder, "log"), log.Config{SegmentBytes: 64 << 10})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- l.Run(ctx) }()
 	for i := range uint64(300) {
 		e := &raft.Log{Index: i + 1, Term: 1, Data: bytes.Repeat([]byte{byte(i)}, 1000)}
-		if err := l.Group(3).StoreLog(e); err != nil {
-			t.Fatal(err)
-		}
+		must(t, l.Group(3).StoreLog(e))
 	}
 	cancel()
-	if err := errors.Join(<-ended, l.Close(), writeRest(t, folder)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, errors.Join(<-ended, l.Close(), writeRest(t, folder)))
 	return folder
 }
 
@@ -108,15 +102,11 @@ func TestVerifyFindsCorruptionOutsideTheLog(t *testing.T) {
 			t.Fatalf("%s: %v, %v", file, found, err)
 		}
 		b, err := os.ReadFile(found[0])
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		for i := range min(len(b), 64<<10) {
 			b[i] ^= 1
 		}
-		if err := os.WriteFile(found[0], b, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(found[0], b, 0o600))
 		if out, err := run("log", "verify", folder); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%s: %v, want %s...\n%s", file, err, want, out)
 		}
@@ -126,13 +116,9 @@ func TestVerifyFindsCorruptionOutsideTheLog(t *testing.T) {
 // A corrupt meta store is kept beside its replacement. The replacement counts once resynchronization has begun.
 func TestVerifyReportsCorruptMetaStoreUntilResynchronized(t *testing.T) {
 	folder := writeLog(t)
-	if err := os.WriteFile(filepath.Join(folder, "meta", "meta.db"), make([]byte, 64<<10), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(filepath.Join(folder, "meta", "meta.db"), make([]byte, 64<<10), 0o600))
 	for _, more := range []func(meta.Stores) error{func(meta.Stores) error { return nil }, meta.Lose} {
-		if err := writeDefinitions(filepath.Join(folder, "meta.renewed"), more); err != nil {
-			t.Fatal(err)
-		}
+		must(t, writeDefinitions(filepath.Join(folder, "meta.renewed"), more))
 		if out, err := run("log", "verify", folder); err == nil || !strings.HasPrefix(err.Error(), "meta: ") {
 			t.Errorf("before resynchronization: %v\n%s", err, out)
 		}
@@ -143,20 +129,14 @@ func TestLogCommandsFailOnCorruption(t *testing.T) {
 	folder := writeLog(t)
 	name := filepath.Join(folder, "log", "0000000000000001.seg")
 	b, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	b[10_000] ^= 1
-	if err := os.WriteFile(name, b, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(name, b, 0o600))
 	out, err := run("log", "verify", folder)
 	if !errors.Is(err, errCorrupt) || !strings.Contains(out, "corruption: group 3") {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	if err := os.Remove(name); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Remove(name))
 	if out, err := run("log", "inspect", folder); !errors.Is(err, errCorrupt) || !strings.Contains(out, "missing") {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -26,14 +26,10 @@ func TestPathsAreNotPatternsOrURLs(t *testing.T) {
 				"volume/other":       "",
 			} {
 				file = filepath.Join(dir, file)
-				if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(text), 0o600)); err != nil {
-					t.Fatal(err)
-				}
+				must(t, errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(text), 0o600)))
 			}
 			data := dir + "/data"
-			if err := os.Symlink("volume", data); err != nil {
-				t.Fatal(err)
-			}
+			must(t, os.Symlink("volume", data))
 			out, ctx, stop := serve(t, "--config", dir+"/conf.d", "--data", data, "--definitions", dir+"/definitions", "--log-dir", dir)
 			client := control.NewClient(data)
 			if status, err := client.Status(ctx); err != nil || !strings.HasPrefix(status.AMQP, "127.0.0.1:") {

@@ -34,15 +34,11 @@ func TestScripts(t *testing.T) {
 // Every warren command, except those of warrenctl, must appear in a script.
 func TestEveryCommandIsInAScript(t *testing.T) {
 	files, err := filepath.Glob("testdata/script/*.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	var all strings.Builder
 	for _, file := range files {
 		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		all.Write(text)
 	}
 	for _, c := range command().Commands() {

@@ -103,9 +103,7 @@ log.dir = $(LOGS)
 func TestNodeRunsWithATypicalRabbitMQConf(t *testing.T) {
 	dir := t.TempDir()
 	file, data := filepath.Join(dir, "rabbitmq.conf"), filepath.Join(dir, "data")
-	if err := os.WriteFile(file, []byte(usersConf), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.WriteFile(file, []byte(usersConf), 0o600))
 	pid := filepath.Join(dir, "run", "rabbit.pid")
 	t.Setenv("LOGS", dir)
 	t.Setenv("RABBITMQ_PID_FILE", pid)
@@ -119,9 +117,7 @@ func TestNodeRunsWithATypicalRabbitMQConf(t *testing.T) {
 		t.Errorf("PID file: %q, %v", b, err)
 	}
 	status, err := control.Get(ctx, data)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	useAs(t, "amqp://app:p%23ss@"+status.AMQP+"/orders")
 	if c, err := amqp.Dial("amqp://guest:guest@" + status.AMQP + "/"); err == nil {
 		c.Close()
@@ -150,12 +146,8 @@ func TestLogFileIsReopenedAfterRotation(t *testing.T) {
 	dir := t.TempDir()
 	file, data := filepath.Join(dir, "n.log"), filepath.Join(dir, "data")
 	_, ctx, stop := serve(t, "--config", "none", "--name", "n", "--data", data, "--listen", "127.0.0.1:0", "--log-file", file)
-	if err := os.Rename(file, file+".1"); err != nil {
-		t.Fatal(err)
-	}
-	if err := control.NewClient(data).Post(ctx, control.Path("warren", "nodes", "n", "log", "rotation"), nil, nil); err != nil {
-		t.Fatal(err)
-	}
+	must(t, os.Rename(file, file+".1"))
+	must(t, control.NewClient(data).Post(ctx, control.Path("warren", "nodes", "n", "log", "rotation"), nil, nil))
 	stop()
 	written, err := os.ReadFile(file)
 	if err != nil || !strings.Contains(string(written), "msg=stopped") || strings.Contains(string(written), "Server startup complete") {
@@ -184,32 +176,26 @@ func TestSetLogLevelChangesWhatIsLogged(t *testing.T) {
 func TestNackCountsAsDeliveryWithRabbitMQ42Semantics(t *testing.T) {
 	for semantics, left := range map[string]bool{"4.2": false, "4.3": true} {
 		t.Run(semantics, func(t *testing.T) {
-			must := func(err error) {
-				t.Helper()
-				if err != nil {
-					t.Fatal(err)
-				}
-			}
 			data := filepath.Join(t.TempDir(), "data")
 			_, ctx, _ := serve(t, "--config", "none", "--data", data, "--listen", "127.0.0.1:0", "--delivery-count-semantics", semantics)
 			status, err := control.Get(ctx, data)
-			must(err)
+			must(t, err)
 			c, err := amqp.Dial("amqp://guest:guest@" + status.AMQP + "/")
-			must(err)
+			must(t, err)
 			defer c.Close()
 			ch, err := c.Channel()
-			must(err)
+			must(t, err)
 			_, err = ch.QueueDeclare("q", true, false, false, false, amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 0})
-			must(err)
-			must(ch.Qos(1, 0, false))
+			must(t, err)
+			must(t, ch.Qos(1, 0, false))
 			for _, body := range []string{"first", "second"} {
-				must(ch.PublishWithContext(ctx, "", "q", false, false, amqp.Publishing{Body: []byte(body)}))
+				must(t, ch.PublishWithContext(ctx, "", "q", false, false, amqp.Publishing{Body: []byte(body)}))
 			}
 			deliveries, err := ch.Consume("q", "", false, false, false, false, nil)
-			must(err)
-			must((<-deliveries).Nack(false, true))
-			must((<-deliveries).Ack(false))
-			must(ch.PublishWithContext(ctx, "", "q", false, false, amqp.Publishing{Body: []byte("last")}))
+			must(t, err)
+			must(t, (<-deliveries).Nack(false, true))
+			must(t, (<-deliveries).Ack(false))
+			must(t, ch.PublishWithContext(ctx, "", "q", false, false, amqp.Publishing{Body: []byte("last")}))
 			if third := string((<-deliveries).Body); (third != "last") != left {
 				t.Errorf("the third delivery is %q", third)
 			}
@@ -252,9 +238,7 @@ func TestDefinitionsAreImportedOnce(t *testing.T) {
 	file, data := filepath.Join(dir, "definitions.json"), filepath.Join(dir, "data")
 	write := func(text string) {
 		t.Helper()
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must(t, os.WriteFile(file, []byte(text), 0o600))
 	}
 	const first = `{"users":[{"name":"a","password":"b","tags":""}],"vhosts":[{"name":"v"}],
 		"permissions":[{"user":"a","vhost":"v","configure":".*","write":".*","read":".*"}],
@@ -273,17 +257,11 @@ func TestDefinitionsAreImportedOnce(t *testing.T) {
 			t.Errorf("want %s:\n%s", start.says, out)
 		}
 		status, err := control.Get(ctx, data)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		c, err := amqp.Dial("amqp://a:b@" + status.AMQP + "/v")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		ch, err := c.Channel()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if _, err := ch.QueueDelete("q", false, false, false); err != nil { // a restart must not import the queue again
 			t.Error(err)
 		}
@@ -300,17 +278,20 @@ func TestDefinitionsAreImportedOnce(t *testing.T) {
 func useAs(t *testing.T, url string) {
 	t.Helper()
 	c, err := amqp.Dial(url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer c.Close()
 	for name, allowed := range map[string]bool{"app-1": true, "other": false} {
 		ch, err := c.Channel()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if _, err := ch.QueueDeclare(name, true, false, false, false, nil); (err == nil) != allowed {
 			t.Errorf("declare %s: %v", name, err)
 		}
+	}
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -28,14 +28,10 @@ const (
 
 func TestClients(t *testing.T) {
 	scratch, err := os.MkdirTemp("", "clients-") // short: a socket's path has 107 bytes at most
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	t.Cleanup(func() { os.RemoveAll(scratch) })
 	b, err := newToolbox(scratch)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	all := b.programs()
 	for _, p := range all {
 		if err := b.check(p); err != nil {
@@ -81,16 +77,12 @@ func broker(t *testing.T, b *toolbox) *cluster.Set {
 func warren(ctx context.Context, t *testing.T, b *toolbox) *cluster.Set {
 	t.Helper()
 	addr, err := ports.Address()
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	file := func(name string) string { return filepath.Join(b.scratch, name+".pem") }
 	files := tlsfiles.Files{Cert: file("server"), Key: file("key"), CA: file("ca")}
 	tlstest.NewCA(t).Write(t, files, "server", time.Now())
 	w, err := cluster.New(cluster.Options{Args: []string{"--tls-cert", files.Cert, "--tls-key", files.Key}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	w.Nodes[0].Use("--tls-listen", addr)
 	if err := w.Serve(ctx); err != nil {
 		w.Close()
@@ -131,9 +123,7 @@ func start(ctx context.Context, t *testing.T, b *toolbox, all []program, phase s
 			continue
 		}
 		r, err := script.Start(ctx, b.command(p, phase, s.Addrs(), first(i)))
-		if err != nil {
-			t.Fatal(err)
-		}
+		check(t, err)
 		started = append(started, running{p, r})
 	}
 	for _, r := range started {
@@ -159,9 +149,7 @@ func blocked(t *testing.T, b *toolbox, all []program, s *cluster.Set) {
 	publishers := start(ctx, t, b, all, "blocked", marks, s, func(i int) int { return i })
 	limit := func(bytes string) {
 		for _, n := range s.Nodes {
-			if err := n.LimitDisk(ctx, bytes); err != nil {
-				t.Fatal(err)
-			}
+			check(t, n.LimitDisk(ctx, bytes))
 		}
 	}
 	limit("900000GB")
@@ -186,9 +174,7 @@ func recovery(t *testing.T, b *toolbox, all []program, s *cluster.Set) {
 	defer cancel()
 	marks := func(p program) []string { return p.recovery }
 	scripts := start(ctx, t, b, all, "recovery", marks, s, func(int) int { return 0 })
-	if err := s.Nodes[0].Kill(); err != nil {
-		t.Fatal(err)
-	}
+	check(t, s.Nodes[0].Kill())
 	end := func(returns bool) {
 		for _, r := range scripts {
 			if r.returns == returns {
@@ -200,8 +186,13 @@ func recovery(t *testing.T, b *toolbox, all []program, s *cluster.Set) {
 		}
 	}
 	end(false)
-	if err := s.Start(ctx); err != nil {
+	check(t, s.Start(ctx))
+	end(true)
+}
+
+func check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
 		t.Fatal(err)
 	}
-	end(true)
 }

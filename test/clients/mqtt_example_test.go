@@ -17,9 +17,7 @@ func TestMQTTExample(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), startLimit+featuresLimit)
 	defer cancel()
 	page, err := os.ReadFile("../../docs/protocols/mqtt.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	w := cluster.RunForTest(ctx, t, cluster.Options{Protocols: true})
 	example := docs.Blocks(string(page))[0].Text
 	for _, n := range w.Nodes {

@@ -33,18 +33,14 @@ func TestMQTTClients(t *testing.T) {
 	}
 	e.WebSocket = []string{w.Nodes[0].WebMQTT, w.Nodes[1].WebSocket("mqtt"), w.Nodes[2].WebMQTT}
 	endpoints, err := json.Marshal(e)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	for _, p := range []program{
 		{name: "paho-python", argv: []string{python, "-B", "paho_py.py"}, has: python + " -c 'import paho.mqtt, stomp'"},
 		{name: "paho-go", argv: []string{goClients}, has: "go version"},
 		{name: "mosquitto", argv: []string{python, "-B", "mosquitto_clients.py"}, has: "command -v mosquitto_sub"},
 	} {
 		t.Run(p.name, func(t *testing.T) {
-			if err := w.check(p); err != nil {
-				t.Fatal(err)
-			}
+			check(t, w.check(p))
 			cases, err := script.Run(ctx, script.Command{Env: w.environment(), Argv: append(p.argv, string(endpoints))})
 			script.Report(t, cases, err)
 		})
@@ -56,9 +52,7 @@ func TestMQTTClients(t *testing.T) {
 func survivesNodeFailure(ctx context.Context, t *testing.T, w protocolCluster) {
 	command := func(name string, node int, args ...string) *exec.Cmd {
 		host, port, err := net.SplitHostPort(w.Nodes[node].MQTT)
-		if err != nil {
-			t.Fatal(err)
-		}
+		check(t, err)
 		return exec.CommandContext(ctx, name, append([]string{"-h", host, "-p", port, "-V", "5", "-q", "2"}, args...)...)
 	}
 	expect := func(want string, cmd *exec.Cmd) {
@@ -76,16 +70,12 @@ func survivesNodeFailure(ctx context.Context, t *testing.T, w protocolCluster) {
 	if err == nil {
 		err = victim.Start()
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	defer func() { _, _ = victim.Process.Kill(), victim.Wait() }()
 	if _, err := out.Read(make([]byte, 1)); err != nil { // the retained message shows that it is connected
 		t.Fatal(err)
 	}
-	if err := w.Nodes[0].Kill(); err != nil {
-		t.Fatal(err)
-	}
+	check(t, w.Nodes[0].Kill())
 	// Subscribing again must not add the retained message, so this filter is another one.
 	expect("retained\nqueued\nwill\n", command("mosquitto_sub", 1, "-c", "-i", "survivor", "-t", "unused", "-C", "3", "-W", "90"))
 	expect("retained\n", command("mosquitto_sub", 2, "-t", "failure/#", "--retained-only", "-C", "1", "-W", "90"))

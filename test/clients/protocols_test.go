@@ -26,14 +26,8 @@ type protocolCluster struct {
 
 // startProtocols starts a cluster whose first node also serves protocol over TLS, with certificate login.
 func startProtocols(ctx context.Context, t *testing.T, protocol string) protocolCluster {
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	b, err := newToolbox(t.TempDir())
-	check(err)
+	check(t, err)
 
 	ca := tlstest.NewCA(t)
 	certificate := func(name string) tlsfiles.Files {
@@ -44,20 +38,20 @@ func startProtocols(ctx context.Context, t *testing.T, protocol string) protocol
 	}
 	server, device := certificate("server"), certificate("device")
 	secure, err := ports.Address()
-	check(err)
+	check(t, err)
 	config := filepath.Join(b.scratch, "rabbitmq.conf")
-	check(os.WriteFile(config, []byte(strings.Join([]string{
+	check(t, os.WriteFile(config, []byte(strings.Join([]string{
 		protocol + ".listeners.ssl.default = " + secure, protocol + ".ssl_cert_login = true", "ssl_cert_login_from = common_name",
 		"ssl_options.certfile = " + server.Cert, "ssl_options.keyfile = " + server.Key, "ssl_options.cacertfile = " + server.CA,
 		"ssl_options.verify = verify_peer", "ssl_options.fail_if_no_peer_cert = false", "",
 	}, "\n")), 0o644))
 	w := cluster.NewForTest(t, cluster.Options{Protocols: true})
 	w.Nodes[0].Use("--config", config)
-	check(w.Serve(ctx))
+	check(t, w.Serve(ctx))
 
 	put := func(path, body string) {
 		status, response, err := httpcall.Do(ctx, http.DefaultClient, http.MethodPut, "http://guest:guest@"+w.Nodes[0].HTTP+"/api/"+path, body)
-		check(err)
+		check(t, err)
 		if status != http.StatusCreated {
 			t.Fatalf("PUT %s: %d %s", path, status, response)
 		}

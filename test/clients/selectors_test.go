@@ -18,20 +18,14 @@ func TestSelectorsExample(t *testing.T) { runPikaExample(t, "docs/use/selectors.
 func runPikaExample(t *testing.T, file string) {
 	ctx, cancel := context.WithTimeout(t.Context(), startLimit+featuresLimit)
 	defer cancel()
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	b, err := newToolbox(t.TempDir())
-	check(err)
-	check(b.check(program{name: "pika", has: python + " -c 'import pika'"}))
+	check(t, err)
+	check(t, b.check(program{name: "pika", has: python + " -c 'import pika'"}))
 	w := cluster.RunForTest(ctx, t, cluster.Options{})
 	page, err := os.ReadFile("../../" + file)
-	check(err)
+	check(t, err)
 	_, port, err := net.SplitHostPort(w.Nodes[0].AMQP)
-	check(err)
+	check(t, err)
 	blocks := docs.Blocks(string(page))
 	out, err := exec.CommandContext(ctx, python, "-c", strings.ReplaceAll(blocks[0].Text, "5672", port)).CombinedOutput()
 	if err != nil || string(out) != blocks[1].Text {

@@ -17,14 +17,8 @@ import (
 func TestStompPy(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), startLimit+featuresLimit)
 	defer cancel()
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	w := startProtocols(ctx, t, "stomp")
-	check(w.check(program{name: "stomp.py", has: python + " -c 'import stomp'"}))
+	check(t, w.check(program{name: "stomp.py", has: python + " -c 'import stomp'"}))
 
 	var nodes []string
 	for _, n := range w.Nodes {
@@ -37,9 +31,9 @@ func TestStompPy(t *testing.T) {
 	script.Report(t, cases, err)
 
 	page, err := os.ReadFile("../../docs/protocols/stomp.md")
-	check(err)
+	check(t, err)
 	_, port, err := net.SplitHostPort(nodes[1])
-	check(err)
+	check(t, err)
 	example := strings.ReplaceAll(docs.Blocks(string(page))[0].Text, "61613", port)
 	if out, err := exec.CommandContext(ctx, python, "-c", example).CombinedOutput(); err != nil || !strings.Contains(string(out), "an order\n") {
 		t.Errorf("the example in docs/protocols/stomp.md: %v\n%s", err, out)

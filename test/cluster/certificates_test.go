@@ -28,17 +28,11 @@ func TestPeersUseOperatorProvidedCertificates(t *testing.T) {
 			"-addext", "extendedKeyUsage=serverAuth,clientAuth", "-addext", "basicConstraints=critical,CA:FALSE")
 		n.Use("--cluster-cert", file(n.Name+".crt"), "--cluster-key", file(n.Name+".key"), "--cluster-ca", file("ca.crt"))
 	}
-	if err := w.Start(within(t, time.Minute)); err != nil {
-		t.Fatal(err)
-	}
-	if err := w.AwaitWhole(within(t, time.Minute)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, w.Start(within(t, time.Minute)))
+	must(t, w.AwaitWhole(within(t, time.Minute)))
 	for _, n := range w.Nodes {
 		c, err := tls.Dial("tcp", n.argv[slices.Index(n.argv, "--peer")+1], &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must(t, err)
 		if shown := c.ConnectionState().PeerCertificates[0].Subject.CommonName; shown != n.Name {
 			t.Errorf("%s shows the others the certificate of %q", n.Name, shown)
 		}

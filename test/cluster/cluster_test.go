@@ -15,9 +15,7 @@ func testNode(t *testing.T, script string) *Node {
 	t.Helper()
 	dir := t.TempDir()
 	log, err := newLines(filepath.Join(dir, "log"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	n := &Node{Name: "t", Dir: dir, Log: log, argv: []string{"/bin/sh", "-c", script}, env: os.Environ(), readyLine: "up"}
 	t.Cleanup(func() {
 		if err := errors.Join(n.Kill(), log.close()); err != nil {
@@ -37,12 +35,8 @@ func within(t *testing.T, d time.Duration) context.Context {
 func TestKillAlsoKillsChildProcesses(t *testing.T) {
 	n := testNode(t, "sleep 100 & echo up; wait")
 	for range 2 { // and starts again
-		if err := n.Start(); err != nil {
-			t.Fatal(err)
-		}
-		if err := n.AwaitReady(within(t, time.Minute)); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n.Start())
+		must(t, n.AwaitReady(within(t, time.Minute)))
 		children := session(n.PID())
 		if len(children) != 1 {
 			t.Fatalf("children: %v, want one", children)
@@ -50,9 +44,7 @@ func TestKillAlsoKillsChildProcesses(t *testing.T) {
 		if _, err := n.Usage(); err != nil {
 			t.Error(err)
 		}
-		if err := n.Kill(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n.Kill())
 		if n.Running() {
 			t.Error("runs after Kill")
 		}
@@ -64,9 +56,7 @@ func TestKillAlsoKillsChildProcesses(t *testing.T) {
 
 func TestExitedNodeIsNotReady(t *testing.T) {
 	n := testNode(t, "echo busy port; exit 1")
-	if err := n.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, n.Start())
 	err := n.AwaitReady(within(t, time.Minute))
 	if err == nil || !strings.Contains(err.Error(), "busy port") {
 		t.Errorf("AwaitReady: %v, want the log of the end", err)
@@ -78,18 +68,10 @@ func TestExitedNodeIsNotReady(t *testing.T) {
 
 func TestPausedNodeStopsOnRequest(t *testing.T) {
 	n := testNode(t, "trap 'echo bye; exit 0' TERM; echo up; while :; do sleep 0.01; done")
-	if err := n.Start(); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.AwaitReady(within(t, time.Minute)); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.Pause(); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.Stop(within(t, time.Minute)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, n.Start())
+	must(t, n.AwaitReady(within(t, time.Minute)))
+	must(t, n.Pause())
+	must(t, n.Stop(within(t, time.Minute)))
 	if got := n.Log.Matching(0, "bye"); len(got) != 1 {
 		t.Errorf("log: %q, want one goodbye", n.Log.Tail(5))
 	}
@@ -97,12 +79,8 @@ func TestPausedNodeStopsOnRequest(t *testing.T) {
 
 func TestLongLinesAreCut(t *testing.T) {
 	n := testNode(t, "head -c 200000 /dev/zero | tr '\\0' x; echo; echo up")
-	if err := n.Start(); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.AwaitReady(within(t, time.Minute)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, n.Start())
+	must(t, n.AwaitReady(within(t, time.Minute)))
 	for _, l := range n.Log.Since(0) {
 		if len(l) > maxLine {
 			t.Errorf("a line of %d bytes", len(l))
@@ -113,16 +91,10 @@ func TestLongLinesAreCut(t *testing.T) {
 func TestUsageOfABusyProcessGrows(t *testing.T) {
 	cmd := exec.CommandContext(within(t, time.Minute), "/bin/sh", "-c", "i=0; while [ $i -lt 300000 ]; do i=$((i+1)); done; echo done; read x")
 	in, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, cmd.Start())
 	out.Read(make([]byte, 8)) // it has counted
 	u, err := usage(cmd.Process.Pid)
 	in.Close()
@@ -134,9 +106,7 @@ func TestUsageOfABusyProcessGrows(t *testing.T) {
 
 func TestOldLinesAreDroppedNotRenumbered(t *testing.T) {
 	l, err := newLines(filepath.Join(t.TempDir(), "log"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer l.close()
 	for i := range maxLines + 10 {
 		l.add(strings.Repeat("x", i%3))
@@ -151,5 +121,12 @@ func TestOldLinesAreDroppedNotRenumbered(t *testing.T) {
 	}
 	if got := len(l.Since(0)); got > maxLines {
 		t.Errorf("%d lines kept", got)
+	}
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

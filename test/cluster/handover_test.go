@@ -20,21 +20,15 @@ func TestGracefulStopMarksOnlyDeliveredMessagesRedelivered(t *testing.T) {
 		t.Fatal(err)
 	}
 	leader, err := w.QueueLeader(ctx, "q")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	other := w.Nodes[slices.IndexFunc(w.Nodes, func(n *Node) bool { return n != leader })]
 	ch = openChannel(t, other)
-	if err := ch.Confirm(false); err != nil {
-		t.Fatal(err)
-	}
+	must(t, ch.Confirm(false))
 	publish(ctx, t, ch, "q", messages)
 	if n := consume(ctx, t, ch, seen); n != 0 {
 		t.Errorf("%d of the first %d are flagged", n, seen)
 	}
-	if err := leader.Stop(ctx); err != nil {
-		t.Fatal(err)
-	}
+	must(t, leader.Stop(ctx))
 	if n := consume(ctx, t, openChannel(t, other), messages-seen); n > 1 { // one was on its way
 		t.Errorf("%d of the %d that nobody has seen are flagged", n, messages-seen)
 	}
@@ -43,42 +37,30 @@ func TestGracefulStopMarksOnlyDeliveredMessagesRedelivered(t *testing.T) {
 // consume takes so many messages, one at a time, and counts those with the redelivered flag.
 func consume(ctx context.Context, t *testing.T, ch *amqp.Channel, messages int) (flagged int) {
 	t.Helper()
-	if err := ch.Qos(1, 0, false); err != nil {
-		t.Fatal(err)
-	}
+	must(t, ch.Qos(1, 0, false))
 	deliveries, err := ch.Consume("q", "c", false, false, false, false, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	for range messages {
 		select {
 		case d := <-deliveries:
 			if d.Redelivered {
 				flagged++
 			}
-			if err := d.Ack(false); err != nil {
-				t.Fatal(err)
-			}
+			must(t, d.Ack(false))
 		case <-ctx.Done():
 			t.Fatal("a message does not come")
 		}
 	}
-	if err := ch.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, ch.Close())
 	return flagged
 }
 
 func openChannel(t *testing.T, n *Node) *amqp.Channel {
 	t.Helper()
 	c, err := amqp.Dial("amqp://guest:guest@" + n.AMQP)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Cleanup(func() { c.Close() })
 	ch, err := c.Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return ch
 }

@@ -35,9 +35,7 @@ func TestLargestMessageIsReplicated(t *testing.T) {
 	}
 	confirming := func(n *Node) *amqp.Channel {
 		ch := openChannel(t, n)
-		if err := ch.Confirm(false); err != nil {
-			t.Fatal(err)
-		}
+		must(t, ch.Confirm(false))
 		return ch
 	}
 	receive := func(ch *amqp.Channel, queue string) (d amqp.Delivery) {
@@ -84,9 +82,7 @@ func TestLargestMessageIsReplicated(t *testing.T) {
 	// More than Raft's trailing log follows the message, so that the follower needs a snapshot.
 	ch = confirming(edge)
 	for range 48 {
-		if err := ch.Publish("", "dead", false, false, amqp.Publishing{Body: body[:1<<20]}); err != nil {
-			t.Fatal(err)
-		}
+		must(t, ch.Publish("", "dead", false, false, amqp.Publishing{Body: body[:1<<20]}))
 	}
 	publish(ctx, t, ch, "dead", 1)
 	step("restart the follower", w.Start(ctx))

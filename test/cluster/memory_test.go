@@ -68,16 +68,12 @@ func TestMemoryAlarmIsRaisedBeforeTheCgroupLimit(t *testing.T) {
 	floodOn(t, ch, socket, "flood")
 	hears(amqp.Blocking{Active: true, Reason: "low on memory"})
 	line, err := n.Log.Await(within(t, time.Minute), 0, "resource alarm set", "memory", strconv.Itoa(confinedWatermark))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	t.Log(line)
 	if _, err := openChannel(t, n).QueueDelete("flood", false, false, false); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.FreeMemory(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must(t, n.FreeMemory(t.Context()))
 	hears(amqp.Blocking{})
 	nobodyKilled(t, events)
 }
@@ -100,16 +96,12 @@ func TestGoMemoryLimitFollowsTheCgroup(t *testing.T) {
 func goMemoryLimit(t *testing.T, n *Node) float64 {
 	t.Helper()
 	answer, err := (&http.Client{Timeout: time.Minute}).Get("http://" + n.Metrics + "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	defer answer.Body.Close()
 	for lines := bufio.NewScanner(answer.Body); lines.Scan(); {
 		if value, ok := strings.CutPrefix(lines.Text(), "go_gc_gomemlimit_bytes "); ok {
 			limit, err := strconv.ParseFloat(value, 64)
-			if err != nil {
-				t.Fatal(err)
-			}
+			must(t, err)
 			return limit
 		}
 	}
@@ -129,9 +121,7 @@ func confined(t *testing.T, args ...string) (n *Node, events string) {
 	w := NewForTest(t, Options{Size: 1, Args: args, Env: []string{"GOMEMLIMIT="}})
 	n = w.Nodes[0]
 	n.argv = append([]string{"/bin/sh", "-c", `echo $$ >` + group + `/cgroup.procs && exec "$0" "$@"`}, n.argv...)
-	if err := w.Start(within(t, time.Minute)); err != nil {
-		t.Fatal(err)
-	}
+	must(t, w.Start(within(t, time.Minute)))
 	return n, events
 }
 
@@ -150,18 +140,14 @@ func raiseAlarm(t *testing.T, n *Node, queue string) {
 	defer socket.Close()
 	told := blockedNotices(conn)
 	mark := n.Log.Mark()
-	if err := n.LimitMemory(t.Context(), "0.01"); err != nil {
-		t.Fatal(err)
-	}
+	must(t, n.LimitMemory(t.Context(), "0.01"))
 	// The flood may have raised it before.
 	if alarms := n.Log.Matching(0, "resource alarm "); len(alarms) == 0 || !strings.Contains(alarms[len(alarms)-1], "alarm set") {
 		if _, err := n.Log.Await(within(t, time.Minute), mark, "resource alarm set"); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := ch.PublishWithContext(t.Context(), "", queue, false, false, amqp.Publishing{}); err != nil {
-		t.Fatal(err)
-	}
+	must(t, ch.PublishWithContext(t.Context(), "", queue, false, false, amqp.Publishing{}))
 	hears := func(want amqp.Blocking) {
 		t.Helper()
 		select {
@@ -174,9 +160,7 @@ func raiseAlarm(t *testing.T, n *Node, queue string) {
 		}
 	}
 	hears(amqp.Blocking{Active: true, Reason: "low on memory"})
-	if err := n.LimitMemory(t.Context(), "1.0"); err != nil {
-		t.Fatal(err)
-	}
+	must(t, n.LimitMemory(t.Context(), "1.0"))
 	hears(amqp.Blocking{})
 }
 
@@ -184,17 +168,11 @@ func raiseAlarm(t *testing.T, n *Node, queue string) {
 func publisher(t *testing.T, n *Node) (*amqp.Channel, *amqp.Connection, net.Conn) {
 	t.Helper()
 	socket, err := net.Dial("tcp", n.AMQP)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	c, err := amqp.DialConfig("amqp://guest:guest@"+n.AMQP, amqp.Config{Dial: func(string, string) (net.Conn, error) { return socket, nil }})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	ch, err := c.Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	return ch, c, socket
 }
 

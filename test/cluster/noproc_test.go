@@ -21,9 +21,7 @@ func TestNodeRunsWithoutProc(t *testing.T) {
 		t.Skipf("cannot create a mount namespace: %v %s", err, out)
 	}
 	binary, err := Binary()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
 	dir := t.TempDir()
 	data, logFile := filepath.Join(dir, strings.Repeat("long", 30)), filepath.Join(dir, "n.log")
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -32,9 +30,7 @@ func TestNodeRunsWithoutProc(t *testing.T) {
 		"--name", "n", "--data", data, "--log-file", logFile, "--log-console", "false", "--listen", "127.0.0.1:0",
 		"--gossip", "127.0.0.1:0", "--peer", "127.0.0.1:0", "--management", "none", "--metrics", "none")
 	server.Stderr = t.Output()
-	if err := server.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must(t, server.Start())
 	exited := make(chan error, 1)
 	go func() { exited <- server.Wait() }()
 

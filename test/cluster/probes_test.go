@@ -17,12 +17,8 @@ func TestProbesFollowTheNode(t *testing.T) {
 		do    func(context.Context) error
 		ready string
 	}{{func(context.Context) error { return nil }, Well}, {n.Drain, drained}, {n.Revive, Well}} {
-		if err := step.do(ctx); err != nil {
-			t.Fatal(err)
-		}
-		if err := n.AwaitProbe(ctx, "ready", step.ready); err != nil {
-			t.Fatal(err)
-		}
+		must(t, step.do(ctx))
+		must(t, n.AwaitProbe(ctx, "ready", step.ready))
 		if live, started := n.Probe(ctx, "live"), n.Probe(ctx, "startup"); live != Well || started != Well {
 			t.Errorf("live: %s, startup: %s; want %s", live, started, Well)
 		}
@@ -36,41 +32,25 @@ func TestReadinessNeedsAMajorityAndNotAll(t *testing.T) {
 	defer cancel()
 	w := RunForTest(ctx, t, Options{})
 	for _, n := range w.Nodes {
-		if err := n.AwaitProbe(ctx, "ready", Well); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n.AwaitProbe(ctx, "ready", Well))
 	}
 	for _, n := range w.Nodes {
-		if err := n.Kill(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n.Kill())
 	}
 	back := []*Node{w.Nodes[2], w.Nodes[0]}
 	for _, n := range back {
-		if err := n.Start(); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n.Start())
 	}
 	for _, n := range back {
-		if err := n.AwaitProbe(ctx, "ready", Well); err != nil {
-			t.Fatal(err)
-		}
+		must(t, n.AwaitProbe(ctx, "ready", Well))
 	}
 
 	left, other := back[0], back[1]
-	if err := other.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	if err := left.AwaitProbe(ctx, "ready", "503 Service Unavailable: the meta group has no known leader"); err != nil {
-		t.Fatal(err)
-	}
+	must(t, other.Kill())
+	must(t, left.AwaitProbe(ctx, "ready", "503 Service Unavailable: the meta group has no known leader"))
 	if live, started := left.Probe(ctx, "live"), left.Probe(ctx, "startup"); live != Well || started != Well {
 		t.Errorf("in a minority: live: %s, startup: %s; want %s", live, started, Well)
 	}
-	if err := other.Start(); err != nil {
-		t.Fatal(err)
-	}
-	if err := left.AwaitProbe(ctx, "ready", Well); err != nil {
-		t.Fatal(err)
-	}
+	must(t, other.Start())
+	must(t, left.AwaitProbe(ctx, "ready", Well))
 }

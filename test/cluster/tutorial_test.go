@@ -16,23 +16,17 @@ func TestTheClusteringTutorial(t *testing.T) {
 	const messages = 10
 	ctx := within(t, 3*time.Minute)
 	w := apart(t)
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	fill := func(n *Node, queue string, replicas int) {
 		t.Helper()
 		ch := openChannel(t, n)
-		must(ch.Confirm(false))
+		must(t, ch.Confirm(false))
 		_, err := ch.QueueDeclare(queue, true, false, false, false, map[string]any{"x-queue-type": "quorum", "x-quorum-initial-group-size": replicas})
-		must(err)
+		must(t, err)
 		publish(ctx, t, ch, queue, messages)
 	}
 	all := slices.Clone(w.Nodes)
 	n1, n2, n3 := all[0], all[1], all[2]
-	must(w.Start(ctx))
+	must(t, w.Start(ctx))
 	fill(n1, "before", 3)
 	fill(n3, "own", 3)
 
@@ -42,17 +36,17 @@ func TestTheClusteringTutorial(t *testing.T) {
 		t.Fatalf("a node with a queue is told to join: %v, %s", err, out)
 	}
 	w.script(ctx, t, n3, "force_reset; join_cluster "+w.gossip[0]+"; start_app")
-	must(w.AwaitSettled(ctx))
+	must(t, w.AwaitSettled(ctx))
 	fill(n3, "after", 3)
 	fill(n1, "single", 1)
 
 	// The two find each other without the one that they joined through.
-	must(w.Stop(ctx))
+	must(t, w.Stop(ctx))
 	w.Nodes = all[1:]
-	must(w.Start(ctx))
+	must(t, w.Start(ctx))
 	w.Nodes = all
-	must(w.Start(ctx))
-	must(w.AwaitSettled(ctx))
+	must(t, w.Start(ctx))
+	must(t, w.AwaitSettled(ctx))
 
 	// Of two voters one can leave, too.
 	for i, n := range all[:2] {
@@ -62,7 +56,7 @@ func TestTheClusteringTutorial(t *testing.T) {
 			t.Fatalf("%s after its reset: %+v, %v; want it alone and empty", n.Name, s, err)
 		}
 		w.Nodes = all[i+1:]
-		must(w.AwaitSettled(ctx))
+		must(t, w.AwaitSettled(ctx))
 	}
 	fill(n1, "anew", 3)
 	fill(n3, "last", 3)

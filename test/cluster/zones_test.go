@@ -16,9 +16,7 @@ func TestReplicasAreSpreadOverZones(t *testing.T) {
 	for _, n := range w.Nodes {
 		n.Use("--zone", zones[n.Name])
 	}
-	if err := w.Start(ctx); err != nil {
-		t.Fatal(err)
-	}
+	must(t, w.Start(ctx))
 	err := w.Await(ctx, func(all []Status) string {
 		if n := len(all[0].Groups); n < 4*len(w.Nodes) {
 			return fmt.Sprintf("there are %d groups", n)

@@ -99,8 +99,6 @@ func testsOf(t *testing.T) string {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	return text.String()
 }

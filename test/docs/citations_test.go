@@ -31,9 +31,7 @@ func repositoryPaths(t *testing.T) []string {
 		paths = append(paths, name)
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	return paths
 }
 

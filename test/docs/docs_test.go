@@ -62,9 +62,7 @@ func documents(t *testing.T) []string {
 func read(t *testing.T, file string) string {
 	t.Helper()
 	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	return string(text)
 }
 
@@ -77,13 +75,9 @@ func start(ctx context.Context, t *testing.T) *cluster.Warren {
 func programs(t *testing.T, dir string) string {
 	t.Helper()
 	binary, err := cluster.Binary()
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	makefile, err := filepath.Abs(root + "/Makefile")
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	bin := filepath.Join(dir, "bin")
 	const build = `mkdir bin; ln -s "$BINARY" bin/warren; ln -s "$BINARY" bin/warrenctl; make -f "$MAKEFILE" build GO=true`
 	run(t.Context(), t, dir, bin, build, "BINARY="+binary, "MAKEFILE="+makefile)

@@ -40,9 +40,7 @@ func TestMoveFromRabbitMQ(t *testing.T) {
 		t.Fatalf("%s has %d blocks for this test, want 4", migrating, len(blocks))
 	}
 	rabbit, err := cluster.RunRabbitMQWith(ctx, cluster.RabbitMQOptions{Size: 1, Plugins: []string{"rabbitmq_management"}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	t.Cleanup(func() {
 		if err := rabbit.Close(); err != nil {
 			t.Error(err)
@@ -78,19 +76,13 @@ func TestMoveFromRabbitMQ(t *testing.T) {
 		clients.Go(func() { _ = c.Run(working) }) // returns only when its context ends
 		return c
 	}
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 
 	backlog := func(queue string) *traffic.Ledger {
 		ledger := traffic.NewLedger()
 		filling, stop := context.WithCancel(working)
 		defer stop()
 		publish(filling, ledger, queue)
-		must(ledger.MoreConfirmed(ctx, enough))
+		check(t, ledger.MoreConfirmed(ctx, enough))
 		return ledger
 	}
 
@@ -104,21 +96,21 @@ func TestMoveFromRabbitMQ(t *testing.T) {
 	defer stopPublishing()
 	publish(publishing, orders, "orders")
 	consumer := consume(orders, "orders", there, here)
-	must(orders.MoreConfirmed(ctx, enough))
+	check(t, orders.MoreConfirmed(ctx, enough))
 	do(blocks[2]) // the definitions and the federation
-	must(consumer.Move(ctx, here))
+	check(t, consumer.Move(ctx, here))
 	delivered := orders.Count().Delivered
-	must(orders.Await(ctx, "federated deliveries", func(c traffic.Count) bool { return c.Delivered >= delivered+enough }))
+	check(t, orders.Await(ctx, "federated deliveries", func(c traffic.Count) bool { return c.Delivered >= delivered+enough }))
 	stopPublishing() // the ledger expects one order, which two paths do not keep
-	must(orders.AllDelivered(ctx))
+	check(t, orders.AllDelivered(ctx))
 	do(blocks[3]) // the remaining messages
-	must(rabbit.Kill())
+	check(t, rabbit.Kill())
 
 	consume(stopped, "stopped", here)
 	consume(left, "left behind", here)
 	for _, ledger := range []*traffic.Ledger{stopped, orders, left} {
-		must(ledger.AllDelivered(ctx))
-		must(ledger.Settled())
+		check(t, ledger.AllDelivered(ctx))
+		check(t, ledger.Settled())
 		t.Logf("%+v", ledger.Count())
 	}
 }
@@ -126,14 +118,10 @@ func TestMoveFromRabbitMQ(t *testing.T) {
 func declare(t *testing.T, addr, queue string) {
 	t.Helper()
 	conn, err := amqp.Dial("amqp://guest:guest@" + addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	defer conn.Close()
 	ch, err := conn.Channel()
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	if _, err := ch.QueueDeclare(queue, true, false, false, false, nil); err != nil {
 		t.Fatal(err)
 	}

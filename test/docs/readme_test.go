@@ -30,9 +30,7 @@ func TestReadme(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
 	offset, err := ports.Offset(usual...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	folder := t.TempDir()
 	bin := programs(t, folder)
 	begin := time.Now()
@@ -74,9 +72,7 @@ func moved(program string, offset int) string {
 func makeRun(ctx context.Context, t *testing.T, folder string, offset int) (stop func()) {
 	t.Helper()
 	root, err := cluster.Root()
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	cmd := exec.CommandContext(ctx, "make", "-f", filepath.Join(root, "Makefile"), "run", "GO=true", fmt.Sprintf("OFFSET=%d", offset))
 	cmd.Dir = folder
 	// Use a separate process group, as a terminal does. Pdeathsig stops the cluster if the test dies.
@@ -88,9 +84,7 @@ func makeRun(ctx context.Context, t *testing.T, folder string, offset int) (stop
 	if err == nil {
 		err = cmd.Start()
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	t.Cleanup(func() {
 		if cmd.ProcessState == nil { // the test failed before Ctrl-C
 			_ = cmd.Cancel()
@@ -110,9 +104,7 @@ func makeRun(ctx context.Context, t *testing.T, folder string, offset int) (stop
 		}
 	}
 	return func() {
-		if err := cmd.Cancel(); err != nil {
-			t.Fatal(err)
-		}
+		check(t, cmd.Cancel())
 		after, err := io.ReadAll(said) // returns when the last process has exited
 		_ = cmd.Wait()                 // make says that it was interrupted
 		if err != nil || !strings.Contains(string(after), "stopping\n") || strings.Contains(string(after), "killing it") {

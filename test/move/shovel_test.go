@@ -28,9 +28,7 @@ func defineShovel(t *testing.T, b *Broker, name string, keys ...shovelKeys) {
 		maps.Copy(value, k)
 	}
 	body, err := json.Marshal(map[string]any{"value": value})
-	if err != nil {
-		t.Fatal(err)
-	}
+	check(t, err)
 	b.Do("PUT", "parameters/shovel/%2F/"+name, string(body))
 }
 
@@ -84,9 +82,7 @@ func compareShovels(t *testing.T, r, w *Broker) {
 			err := ch.Publish("amq.topic", protocol+".a", false, false, amqp.Publishing{
 				Headers: amqp.Table{"n": int16(7)}, ContentType: "text/plain", AppId: "app", UserId: "guest", Timestamp: time.Unix(9, 0), Body: []byte("body"),
 			})
-			if err != nil {
-				t.Fatal(err)
-			}
+			check(t, err)
 			var d amqp.Delivery
 			Eventually(t, func() (err error) {
 				ok := false
