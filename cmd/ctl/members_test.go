@@ -62,7 +62,7 @@ func TestDrainAndRevive(t *testing.T) {
 	}
 	if nc, err := net.DialTimeout("tcp", a.address, time.Second); err == nil {
 		nc.Close()
-		t.Error("a drained node takes connections")
+		t.Error("a drained node accepts connections")
 	}
 	idle := func(s *control.Status) bool {
 		for _, g := range s.Groups {
@@ -76,10 +76,10 @@ func TestDrainAndRevive(t *testing.T) {
 	if out := b.do(t, "cluster_status"); !strings.Contains(out, "Node: a, status: marked for maintenance\n") || !strings.Contains(out, "Node: b, status: not under maintenance\n") {
 		t.Errorf("cluster_status says %s", out)
 	} else if !strings.Contains(out, fmt.Sprintf("\nCluster level: %d\nMeta group leader:", level.Known)) {
-		t.Errorf("cluster_status says no level: %s", out)
+		t.Errorf("cluster_status does not show the level: %s", out)
 	}
 	if out := a.do(t, "status"); !strings.Contains(out, fmt.Sprintf("Cluster level: %d (this node supports up to %d)\n", level.Known, level.Known)) {
-		t.Errorf("status says no level: %s", out)
+		t.Errorf("status does not show the level: %s", out)
 	}
 	var status struct {
 		Under bool `json:"is_under_maintenance"`
@@ -93,7 +93,7 @@ func TestDrainAndRevive(t *testing.T) {
 	}
 	again, err := a.dial("guest", "guest", "/")
 	if err != nil {
-		t.Fatalf("a revived node takes no client: %v", err)
+		t.Fatalf("cannot connect to a revived node: %v", err)
 	}
 	again.Close()
 	for _, n := range nodes {

@@ -149,7 +149,7 @@ func TestCommandsAgainstARealNode(t *testing.T) {
 	name := strings.TrimSpace(do("-s", "list_connections", "name"))
 	do("close_connection", name, "tidying up")
 	if e := <-closed; e == nil || e.Code != 320 || e.Reason != "CONNECTION_FORCED - tidying up" {
-		t.Errorf("the client was told %v", e)
+		t.Errorf("the client received %v", e)
 	}
 	if c, err = n.dial("u", "p", "v"); err != nil {
 		t.Fatal(err)
@@ -157,7 +157,7 @@ func TestCommandsAgainstARealNode(t *testing.T) {
 	closed = c.NotifyClose(make(chan *amqp.Error, 1))
 	do("delete_user", "u")
 	if e := <-closed; e == nil || e.Code != 320 || e.Reason != "CONNECTION_FORCED - user 'u' is deleted" {
-		t.Errorf("the client was told %v", e)
+		t.Errorf("the client received %v", e)
 	}
 	_, err = n.dial("u", "p", "v")
 	refused(t, err, 403, "")
@@ -203,7 +203,7 @@ func TestLimitsOfTheCluster(t *testing.T) {
 	nodes[0].do(t, "add_vhost", "v")
 	nodes[0].do(t, "set_permissions", "-p", "v", "guest", ".*", ".*", ".*")
 	if r := run(t, nodes[1].dir, "-q", "add_vhost", "w"); r.code != exitUsage || !strings.Contains(r.err, "cannot create vhost 'w': vhost limit of 2 is reached") {
-		t.Errorf("a vhost too many: %+v", r)
+		t.Errorf("exceeding the vhost limit: %+v", r)
 	}
 	nodes[1].do(t, "add_vhost", "v") // it already exists
 	open := func(n realNode, vhost string) *amqp.Channel {
@@ -238,7 +238,7 @@ func TestLimitsOfTheCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := here.QueueDeclare("c", true, false, false, false, nil); err != nil {
-		t.Errorf("a queue less, but: %v", err)
+		t.Errorf("after deleting a queue: %v", err)
 	}
 }
 
@@ -301,7 +301,7 @@ func TestCommandsAgainstThreeRealNodes(t *testing.T) {
 		t.Errorf("close_all_connections: %q", out)
 	}
 	if e := <-closed; e == nil || e.Reason != "CONNECTION_FORCED - enough" {
-		t.Errorf("the client was told %v", e)
+		t.Errorf("the client received %v", e)
 	}
 	n3.do(t, "set_user_limits", "guest", `{"max-channels":1}`)
 	open := func(n realNode) (*amqp.Connection, *amqp.Channel, error) {
@@ -340,7 +340,7 @@ func TestCommandsAgainstThreeRealNodes(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if ok, err := publish("q1").WaitContext(ctx); !ok || err != nil {
-		t.Errorf("a queue of n1 takes nothing: %v", err)
+		t.Errorf("cannot publish to a queue on n1: %v", err)
 	}
 	var waiting *amqp.DeferredConfirmation
 	for told := false; !told; { // n1 learns of the alarm with the next heartbeat
@@ -353,7 +353,7 @@ func TestCommandsAgainstThreeRealNodes(t *testing.T) {
 			}
 		case <-waiting.Done():
 		case <-ctx.Done():
-			t.Fatal("n1 has not heard of n2's alarm")
+			t.Fatal("n2's alarm did not reach n1")
 		}
 	}
 	n2.do(t, "set_disk_free_limit", "1")
@@ -389,7 +389,7 @@ func TestARevokedPermissionEndsConsumersOnEveryNode(t *testing.T) {
 		select {
 		case <-c:
 		case <-time.After(time.Minute):
-			t.Errorf("the consumer at node %d goes on", i+1)
+			t.Errorf("the consumer on node %d is still active", i+1)
 		}
 	}
 }

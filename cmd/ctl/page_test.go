@@ -33,7 +33,7 @@ func TestCommandsShownInTheUIExist(t *testing.T) {
 			for _, name := range names {
 				shown++
 				if c := commands[name]; c == nil {
-					t.Errorf("%s shows %s, which is no command", file, name)
+					t.Errorf("%s shows unknown command %s", file, name)
 				} else if wrong := c.refuses(call[1:]); wrong != "" {
 					t.Errorf("%s shows %s(%s): %s", file, name, strings.Join(call[1:], ", "), wrong)
 				}

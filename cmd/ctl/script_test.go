@@ -54,11 +54,11 @@ func TestScriptsOfACluster(t *testing.T) {
 }
 
 // runScripts runs the scripts of a testdata directory in order, because they share one node.
-func runScripts(t *testing.T, folder string, n live.Node, more map[string]string) {
+func runScripts(t *testing.T, suite string, n live.Node, more map[string]string) {
 	conn, err := amqp.Dial("amqp://guest:guest@" + n.AMQP)
 	must(t, err)
 	defer conn.Close()
-	files, err := filepath.Glob("testdata/" + folder + "/*.txt")
+	files, err := filepath.Glob("testdata/" + suite + "/*.txt")
 	must(t, err)
 	for _, file := range files {
 		testscript.RunT(serial{t}, testscript.Params{

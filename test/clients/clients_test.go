@@ -22,12 +22,12 @@ const (
 	blockedLimit  = 90 * time.Second
 	recoveryLimit = 2 * time.Minute
 
-	// sideBySide is how many scripts use features at once: most of their time they wait.
+	// sideBySide is the number of scripts that run the features phase concurrently. They are mostly idle.
 	sideBySide = 4
 )
 
 func TestClients(t *testing.T) {
-	scratch, err := os.MkdirTemp("", "clients-") // short: a socket's path has 107 bytes at most
+	scratch, err := os.MkdirTemp("", "clients-") // kept short, because a socket path is limited to 107 bytes
 	check(t, err)
 	t.Cleanup(func() { os.RemoveAll(scratch) })
 	b, err := newToolbox(scratch)
@@ -47,7 +47,7 @@ func TestClients(t *testing.T) {
 	t.Run("recovery", func(t *testing.T) { recovery(t, b, all, s) })
 }
 
-// broker starts what is under test and ends it with the test.
+// broker starts the cluster under test and stops it when the test ends.
 func broker(t *testing.T, b *toolbox) *cluster.Set {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), startLimit)
@@ -93,7 +93,7 @@ func warren(ctx context.Context, t *testing.T, b *toolbox) *cluster.Set {
 	return &w.Set
 }
 
-// features runs all scripts, some side by side, each beginning at another node.
+// features runs all scripts, several at a time, rotating the node that they connect to first.
 func features(t *testing.T, b *toolbox, all []program, s *cluster.Set) {
 	slots := make(chan struct{}, sideBySide)
 	for i, p := range all {
@@ -109,13 +109,13 @@ func features(t *testing.T, b *toolbox, all []program, s *cluster.Set) {
 	}
 }
 
-// running is a script under way in a phase that is done to all at once.
+// running is a started script in a phase that all scripts go through together.
 type running struct {
 	program
 	*script.Program
 }
 
-// start starts the scripts that have a phase and waits until they are under way.
+// start starts the scripts that support the phase and waits until they report progress.
 func start(ctx context.Context, t *testing.T, b *toolbox, all []program, phase string, marks func(program) []string, s *cluster.Set, first func(int) int) []running {
 	var started []running
 	for i, p := range all {
@@ -129,14 +129,14 @@ func start(ctx context.Context, t *testing.T, b *toolbox, all []program, phase s
 	for _, r := range started {
 		for _, mark := range marks(r.program) {
 			if err := r.Await(ctx, mark); err != nil {
-				t.Error(err) // Wait tells why
+				t.Error(err) // Wait reports the cause
 			}
 		}
 	}
 	return started
 }
 
-// blocked lets all nodes be short of disk while the scripts publish.
+// blocked raises a disk alarm on all nodes while the scripts publish.
 func blocked(t *testing.T, b *toolbox, all []program, s *cluster.Set) {
 	ctx, cancel := context.WithTimeout(t.Context(), blockedLimit)
 	defer cancel()
@@ -167,8 +167,8 @@ func blocked(t *testing.T, b *toolbox, all []program, s *cluster.Set) {
 	}
 }
 
-// recovery kills the node that all scripts are connected to while they publish
-// and consume, and starts it again for those that know no other.
+// recovery kills the node that all scripts are connected to while they publish and consume. It then restarts the node
+// for clients that support only one address.
 func recovery(t *testing.T, b *toolbox, all []program, s *cluster.Set) {
 	ctx, cancel := context.WithTimeout(t.Context(), recoveryLimit)
 	defer cancel()

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Nodes speak to each other with certificates that the cluster's owner has made.
+// Nodes can use operator-provided certificates for peer connections.
 func TestPeersUseOperatorProvidedCertificates(t *testing.T) {
 	w := NewForTest(t, Options{Secret: "a secret of enough bytes"})
 	dir := t.TempDir()
@@ -34,7 +34,7 @@ func TestPeersUseOperatorProvidedCertificates(t *testing.T) {
 		c, err := tls.Dial("tcp", n.argv[slices.Index(n.argv, "--peer")+1], &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}})
 		must(t, err)
 		if shown := c.ConnectionState().PeerCertificates[0].Subject.CommonName; shown != n.Name {
-			t.Errorf("%s shows the others the certificate of %q", n.Name, shown)
+			t.Errorf("%s presents the certificate of %q to its peers", n.Name, shown)
 		}
 		c.Close()
 	}

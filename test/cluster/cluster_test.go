@@ -34,7 +34,7 @@ func within(t *testing.T, d time.Duration) context.Context {
 
 func TestKillAlsoKillsChildProcesses(t *testing.T) {
 	n := testNode(t, "sleep 100 & echo up; wait")
-	for range 2 { // and starts again
+	for range 2 { // the second iteration restarts the node
 		must(t, n.Start())
 		must(t, n.AwaitReady(within(t, time.Minute)))
 		children := session(n.PID())
@@ -50,7 +50,7 @@ func TestKillAlsoKillsChildProcesses(t *testing.T) {
 		}
 	}
 	if got := len(n.Log.Matching(0, "up")); got != 2 {
-		t.Errorf("%d ready lines of two starts", got)
+		t.Errorf("%d ready lines after two starts", got)
 	}
 }
 
@@ -59,7 +59,7 @@ func TestExitedNodeIsNotReady(t *testing.T) {
 	must(t, n.Start())
 	err := n.AwaitReady(within(t, time.Minute))
 	if err == nil || !strings.Contains(err.Error(), "busy port") {
-		t.Errorf("AwaitReady: %v, want the log of the end", err)
+		t.Errorf("AwaitReady: %v, want the exited process's log", err)
 	}
 	if n.ExitCode() != 1 {
 		t.Errorf("exit code %d", n.ExitCode())
@@ -95,7 +95,7 @@ func TestUsageOfABusyProcessGrows(t *testing.T) {
 	out, err := cmd.StdoutPipe()
 	must(t, err)
 	must(t, cmd.Start())
-	out.Read(make([]byte, 8)) // it has counted
+	out.Read(make([]byte, 8)) // wait for the counting loop to finish
 	u, err := usage(cmd.Process.Pid)
 	in.Close()
 	cmd.Wait()

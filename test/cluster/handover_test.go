@@ -9,8 +9,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// A node that stops in good order tells the next leader how far deliveries came: only
-// what a client may have seen comes with the redelivered flag.
+// On a graceful shutdown, the leader passes its delivery position to the next leader. Only messages that a client may
+// have seen are marked redelivered.
 func TestGracefulStopMarksOnlyDeliveredMessagesRedelivered(t *testing.T) {
 	const messages, seen = 500, 100
 	ctx := within(t, time.Minute)
@@ -26,15 +26,15 @@ func TestGracefulStopMarksOnlyDeliveredMessagesRedelivered(t *testing.T) {
 	must(t, ch.Confirm(false))
 	publish(ctx, t, ch, "q", messages)
 	if n := consume(ctx, t, ch, seen); n != 0 {
-		t.Errorf("%d of the first %d are flagged", n, seen)
+		t.Errorf("%d of the first %d messages are marked redelivered", n, seen)
 	}
 	must(t, leader.Stop(ctx))
-	if n := consume(ctx, t, openChannel(t, other), messages-seen); n > 1 { // one was on its way
-		t.Errorf("%d of the %d that nobody has seen are flagged", n, messages-seen)
+	if n := consume(ctx, t, openChannel(t, other), messages-seen); n > 1 { // one delivery was in flight
+		t.Errorf("%d of %d undelivered messages are marked redelivered", n, messages-seen)
 	}
 }
 
-// consume takes so many messages, one at a time, and counts those with the redelivered flag.
+// consume receives the given number of messages, one at a time, and counts those marked redelivered.
 func consume(ctx context.Context, t *testing.T, ch *amqp.Channel, messages int) (flagged int) {
 	t.Helper()
 	must(t, ch.Qos(1, 0, false))
@@ -48,7 +48,7 @@ func consume(ctx context.Context, t *testing.T, ch *amqp.Channel, messages int) 
 			}
 			must(t, d.Ack(false))
 		case <-ctx.Done():
-			t.Fatal("a message does not come")
+			t.Fatal("no message arrived")
 		}
 	}
 	must(t, ch.Close())

@@ -31,7 +31,7 @@ func TestATransientBacklogLargerThanTheControlGroupIsSpilled(t *testing.T) {
 		case <-deadline.Done():
 			t.Fatalf("the publisher is held up after %d messages; the node's log ends with:\n%s", sent.Load(), n.Log.Tail(5))
 		case <-n.proc.done:
-			t.Fatalf("the node has ended: %v; its log ends with:\n%s", n.proc.err, n.Log.Tail(5))
+			t.Fatalf("the node exited: %v; its log ends with:\n%s", n.proc.err, n.Log.Tail(5))
 		}
 	}
 	socket.Close()
@@ -42,7 +42,7 @@ func TestATransientBacklogLargerThanTheControlGroupIsSpilled(t *testing.T) {
 	nobodyKilled(t, events)
 }
 
-// Where no bound of a queue stops a publisher first, the alarm does, at the watermark that nobody has set.
+// If no queue limit stops a publisher first, the memory alarm blocks it at the default watermark.
 func TestMemoryAlarmIsRaisedBeforeTheCgroupLimit(t *testing.T) {
 	n, events := confined(t, "--transient-bytes", "1GiB")
 	ch, conn, socket := publisher(t, n)
@@ -58,9 +58,9 @@ func TestMemoryAlarmIsRaisedBeforeTheCgroupLimit(t *testing.T) {
 			if got == want {
 				return
 			}
-			t.Errorf("the publisher hears %+v, want %+v", got, want)
+			t.Errorf("the publisher received %+v, want %+v", got, want)
 		case <-within(t, time.Minute).Done():
-			t.Errorf("the publisher does not hear %+v", want)
+			t.Errorf("the publisher did not receive %+v", want)
 		}
 		nobodyKilled(t, events)
 		t.Fatalf("the node's log ends with:\n%s", n.Log.Tail(5))
@@ -84,11 +84,11 @@ func TestGoMemoryLimitFollowsTheCgroup(t *testing.T) {
 	const want = confinedWatermark - 48<<20
 	ctx, again := within(t, time.Minute), time.NewTicker(pollEvery)
 	defer again.Stop()
-	for got := goMemoryLimit(t, n); got != want; got = goMemoryLimit(t, n) { // it may serve before it has measured
+	for got := goMemoryLimit(t, n); got != want; got = goMemoryLimit(t, n) { // the node may be ready before its first measurement
 		select {
 		case <-again.C:
 		case <-ctx.Done():
-			t.Fatalf("Go's memory limit is %.0f in a control group of %d bytes, want %d", got, confinedBytes, want)
+			t.Fatalf("Go's memory limit is %.0f in a cgroup of %d bytes, want %d", got, confinedBytes, want)
 		}
 	}
 }
@@ -114,7 +114,7 @@ const (
 	confinedWatermark = confinedBytes * 6 / 10 // the default
 )
 
-// confined starts a node in a control group of confinedBytes, and says which file counts whom that killed.
+// confined starts a node in a cgroup limited to confinedBytes. It also returns the file that counts OOM kills.
 func confined(t *testing.T, args ...string) (n *Node, events string) {
 	t.Helper()
 	group, events := controlGroup(t, strconv.Itoa(confinedBytes))
@@ -132,8 +132,8 @@ func nobodyKilled(t *testing.T, events string) {
 	}
 }
 
-// raiseAlarm puts the watermark below what an idle node uses, and
-// back to more than it can ever use: a publisher is told of both.
+// raiseAlarm lowers the watermark below an idle node's usage, then raises it out of reach. A publisher must be blocked
+// and then unblocked.
 func raiseAlarm(t *testing.T, n *Node, queue string) {
 	t.Helper()
 	ch, conn, socket := publisher(t, n)
@@ -141,7 +141,7 @@ func raiseAlarm(t *testing.T, n *Node, queue string) {
 	told := blockedNotices(conn)
 	mark := n.Log.Mark()
 	must(t, n.LimitMemory(t.Context(), "0.01"))
-	// The flood may have raised it before.
+	// The flood may already have raised the alarm.
 	if alarms := n.Log.Matching(0, "resource alarm "); len(alarms) == 0 || !strings.Contains(alarms[len(alarms)-1], "alarm set") {
 		if _, err := n.Log.Await(within(t, time.Minute), mark, "resource alarm set"); err != nil {
 			t.Fatal(err)
@@ -153,10 +153,10 @@ func raiseAlarm(t *testing.T, n *Node, queue string) {
 		select {
 		case got := <-told:
 			if got != want {
-				t.Errorf("the publisher hears %+v, want %+v", got, want)
+				t.Errorf("the publisher received %+v, want %+v", got, want)
 			}
 		case <-within(t, time.Minute).Done():
-			t.Fatalf("the publisher does not hear %+v", want)
+			t.Fatalf("the publisher did not receive %+v", want)
 		}
 	}
 	hears(amqp.Blocking{Active: true, Reason: "low on memory"})
@@ -164,7 +164,8 @@ func raiseAlarm(t *testing.T, n *Node, queue string) {
 	hears(amqp.Blocking{})
 }
 
-// publisher is a client that ends with its socket: one that waits to write cannot be closed in good order.
+// publisher connects a client that is stopped by closing its socket. A client that is blocked in a write cannot close
+// gracefully.
 func publisher(t *testing.T, n *Node) (*amqp.Channel, *amqp.Connection, net.Conn) {
 	t.Helper()
 	socket, err := net.Dial("tcp", n.AMQP)
@@ -192,7 +193,7 @@ func floodOn(t *testing.T, ch *amqp.Channel, socket net.Conn, queue string) *ato
 		defer close(ended)
 		for body := make([]byte, floodBodyBytes); ; sent.Add(1) {
 			if err := ch.PublishWithContext(context.Background(), "", queue, false, false, amqp.Publishing{Body: body}); err != nil {
-				return // the test has ended, or finds the node dead
+				return // the test is over, or will detect the dead node
 			}
 		}
 	}()
@@ -203,7 +204,7 @@ func floodOn(t *testing.T, ch *amqp.Channel, socket net.Conn, queue string) *ato
 	return sent
 }
 
-// controlGroup makes one with so much memory, in either version, and says which file counts whom it killed.
+// controlGroup creates a cgroup (v1 or v2) with a memory limit. It also returns the file that counts OOM kills.
 func controlGroup(t *testing.T, limit string) (dir, events string) {
 	t.Helper()
 	root, most, events := "/sys/fs/cgroup/memory", "memory.limit_in_bytes", "memory.oom_control"
@@ -212,7 +213,7 @@ func controlGroup(t *testing.T, limit string) (dir, events string) {
 	}
 	dir, err := os.MkdirTemp(root, "warren-")
 	if err != nil {
-		t.Skipf("no control group can be made here: %v", err)
+		t.Skipf("cannot create a cgroup: %v", err)
 	}
 	t.Cleanup(func() {
 		if err := os.Remove(dir); err != nil {
@@ -220,7 +221,7 @@ func controlGroup(t *testing.T, limit string) (dir, events string) {
 		}
 	})
 	if err := os.WriteFile(filepath.Join(dir, most), []byte(limit), 0); err != nil {
-		t.Skipf("no control group of little memory can be made here: %v", err)
+		t.Skipf("cannot create a cgroup with a memory limit: %v", err)
 	}
 	return dir, filepath.Join(dir, events)
 }

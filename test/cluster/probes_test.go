@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Probes tell a node that serves from one in maintenance, which must not be killed for that.
+// A node in maintenance mode is not ready, but stays live so that it is not restarted.
 func TestProbesFollowTheNode(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -25,8 +25,8 @@ func TestProbesFollowTheNode(t *testing.T) {
 	}
 }
 
-// Readiness waits for replicas to catch up, and must not wait for nodes that do not come back. A node that is left
-// without a majority is not ready, and must not be killed for that.
+// Readiness waits for replicas to catch up, but not for nodes that are down. A node without a majority is not ready,
+// but stays live so that it is not restarted.
 func TestReadinessNeedsAMajorityAndNotAll(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()

@@ -15,9 +15,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// Two of three nodes are lost for good: with the first a queue's majority, with the second the cluster's. By an
-// operator's commands the third goes on with what it has, and others join it. It was started again in between, as after
-// a power cut.
+// Two of three nodes are lost permanently. The first loss costs a queue its majority, and the second costs the cluster
+// its majority. The survivor restarts, as after a power failure. The operator then forces recovery, and new nodes join.
 func TestForcedRecoveryAfterMajorityLoss(t *testing.T) {
 	const messages = 20
 	ctx := within(t, 4*time.Minute)
@@ -41,7 +40,7 @@ func TestForcedRecoveryAfterMajorityLoss(t *testing.T) {
 	}
 	w.insist(ctx, t, left, lost.Name, "recover_queues", "--force")
 	publish(ctx, t, ch, "pair", 1)
-	publish(ctx, t, ch, "usual", 1) // both that are there have it, and so all before it
+	publish(ctx, t, ch, "usual", 1) // once confirmed, both remaining replicas have this and all earlier messages
 	take(ctx, t, ch, "pair", messages+1)
 
 	if err := w.Kill(); err != nil {
@@ -59,7 +58,7 @@ func TestForcedRecoveryAfterMajorityLoss(t *testing.T) {
 	select {
 	case <-left.Exited():
 	case <-ctx.Done():
-		t.Fatal("the node does not end")
+		t.Fatal("the node did not exit")
 	}
 	if err := w.Start(ctx); err != nil {
 		t.Fatal(err)
@@ -67,8 +66,8 @@ func TestForcedRecoveryAfterMajorityLoss(t *testing.T) {
 	take(ctx, t, openChannel(t, w.Nodes[1]), "usual", messages+1)
 }
 
-// Most nodes find their definitions damaged. No start helps, as their disks do not read them after all; a copy of what the
-// node has that is whole does, and nothing is lost.
+// The definitions are corrupt on a majority of nodes, and restarting does not help. Copying them from the intact node
+// recovers the cluster without loss.
 func TestCopyRepairsCorruptDefinitionsOnAMajority(t *testing.T) {
 	const messages = 20
 	ctx := within(t, 4*time.Minute)
@@ -136,7 +135,7 @@ func flip(path string) error {
 	return os.WriteFile(path, content, 0o600)
 }
 
-// holds tells whether the node has a replica of a queue.
+// holds reports whether the node has a replica of a queue.
 func (n *Node) holds(ctx context.Context, t *testing.T, queue string) bool {
 	t.Helper()
 	s, err := n.Status(ctx)
@@ -148,8 +147,8 @@ func (n *Node) holds(ctx context.Context, t *testing.T, queue string) bool {
 	return slices.Contains(g.Replicas, s.ID)
 }
 
-// insist repeats a command of warrenctl at a node until it succeeds and says what is wanted: the node has
-// to see first that others are gone.
+// insist retries a warrenctl command until it succeeds and prints want. The node needs time to detect that its peers
+// are down.
 func (w *Warren) insist(ctx context.Context, t *testing.T, n *Node, want string, args ...string) {
 	t.Helper()
 	tick := time.NewTicker(5 * pollEvery)
@@ -160,7 +159,7 @@ func (w *Warren) insist(ctx context.Context, t *testing.T, n *Node, want string,
 			return
 		}
 		if ctx.Err() != nil {
-			t.Fatalf("%s does not succeed; it said last: %s", args[0], last)
+			t.Fatalf("%s kept failing; last output: %s", args[0], last)
 		}
 		last = fmt.Sprint(string(out), err)
 	}
@@ -179,7 +178,7 @@ func publish(ctx context.Context, t *testing.T, ch *amqp.Channel, queue string, 
 	}
 }
 
-// take waits until it has so many messages of a queue.
+// take waits to receive the given number of messages from a queue.
 func take(ctx context.Context, t *testing.T, ch *amqp.Channel, queue string, messages int) {
 	t.Helper()
 	deliveries, err := ch.ConsumeWithContext(ctx, queue, "", true, false, false, false, nil)
@@ -193,7 +192,7 @@ func take(ctx context.Context, t *testing.T, ch *amqp.Channel, queue string, mes
 				t.Fatalf("%s: the consumer ended after %d of %d messages", queue, got, messages)
 			}
 		case <-ctx.Done():
-			t.Fatalf("%s: %d of %d messages come", queue, got, messages)
+			t.Fatalf("%s: received %d of %d messages", queue, got, messages)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// RabbitMQ's guide to clustering: nodes that were started each on its own are joined, and taken out again.
+// The test follows RabbitMQ's clustering guide: standalone nodes join a cluster and then leave it.
 func TestTheClusteringTutorial(t *testing.T) {
 	const messages = 10
 	ctx := within(t, 3*time.Minute)
@@ -33,14 +33,14 @@ func TestTheClusteringTutorial(t *testing.T) {
 	w.script(ctx, t, n2, "stop_app; reset; join_cluster rabbit@localhost; start_app")
 	w.script(ctx, t, n3, "stop_app")
 	if out, err := w.control(ctx, n3, "join_cluster rabbit@localhost"); err == nil || !strings.Contains(out, "force_reset") {
-		t.Fatalf("a node with a queue is told to join: %v, %s", err, out)
+		t.Fatalf("joining from a node that has a queue: %v, %s", err, out)
 	}
 	w.script(ctx, t, n3, "force_reset; join_cluster "+w.gossip[0]+"; start_app")
 	must(t, w.AwaitSettled(ctx))
 	fill(n3, "after", 3)
 	fill(n1, "single", 1)
 
-	// The two find each other without the one that they joined through.
+	// The two nodes must find each other without the node that they joined through.
 	must(t, w.Stop(ctx))
 	w.Nodes = all[1:]
 	must(t, w.Start(ctx))
@@ -48,7 +48,7 @@ func TestTheClusteringTutorial(t *testing.T) {
 	must(t, w.Start(ctx))
 	must(t, w.AwaitSettled(ctx))
 
-	// Of two voters one can leave, too.
+	// A node can also leave a cluster that has only two voters.
 	for i, n := range all[:2] {
 		pid := n.PID()
 		w.script(ctx, t, n, "stop_app; reset; start_app")
@@ -65,7 +65,7 @@ func TestTheClusteringTutorial(t *testing.T) {
 	}
 }
 
-// apart makes three nodes that have a secret and no seeds. They gossip on one port, as on three machines.
+// apart creates three nodes with a shared secret and no seeds. They use the same gossip port, as on separate machines.
 func apart(t *testing.T) *Warren {
 	t.Helper()
 	w := NewForTest(t, Options{Secret: "the same on all three of the nodes"})
@@ -74,7 +74,7 @@ func apart(t *testing.T) *Warren {
 	_, port, _ := net.SplitHostPort(w.gossip[0])
 	for i, n := range all {
 		at := slices.Index(n.argv, "--seeds")
-		n.argv = slices.Delete(n.argv, at, at+4) // with --expect
+		n.argv = slices.Delete(n.argv, at, at+4) // also removes --expect
 		n.argv[slices.Index(n.argv, "--gossip")+1] = net.JoinHostPort("127.0.0."+strconv.Itoa(i+1), port)
 	}
 	return w

@@ -12,10 +12,10 @@ import (
 	"github.com/warrenmq/warren/test/proof/traffic"
 )
 
-// tooOldText is what an older build says on what a newer one wrote.
+// tooOldText is the error that an older version reports for data written by a newer one.
 var tooOldText = fmt.Sprintf("was written at level %d, but this version supports only levels up to %d", level.Trial, level.Known)
 
-// upgrade is a cluster under load whose nodes change between two builds.
+// upgrade is a cluster under load whose nodes switch between two versions.
 type upgrade struct {
 	*Warren
 	t        *testing.T
@@ -24,8 +24,8 @@ type upgrade struct {
 	lanes    []*traffic.Ledger
 }
 
-// Two builds in one cluster: nothing changes for good before all nodes run the new one, then the
-// level rises by itself, and the old build is refused in clear words.
+// An upgrade is reversible until all nodes run the new version. The level then rises automatically, and the old version
+// is rejected with a clear error.
 func TestARollingUpgradeRaisesTheLevelAndIsFinal(t *testing.T) {
 	next, err := NextBinary() // before the timeout starts: the build is slow on a busy machine
 	if err != nil {
@@ -43,7 +43,7 @@ func TestARollingUpgradeRaisesTheLevelAndIsFinal(t *testing.T) {
 	u.stays(ctx, level.Trial, level.Known, level.Known)
 	u.restart(ctx, b, u.new)
 	u.stays(ctx, level.Trial, level.Trial, level.Known)
-	u.restart(ctx, a, u.old) // nothing was written that it could not read
+	u.restart(ctx, a, u.old) // the old version can still read all data
 	u.stays(ctx, level.Known, level.Trial, level.Known)
 	u.restart(ctx, c, u.new)
 	u.stays(ctx, level.Known, level.Trial, level.Trial)
@@ -64,11 +64,11 @@ func TestARollingUpgradeRaisesTheLevelAndIsFinal(t *testing.T) {
 	}))
 	u.confirms(ctx)
 
-	// An older build on a data folder that has seen the level,
+	// The old version must refuse a data directory written at the new level.
 	u.await(b.Stop(ctx))
 	b.Become(u.old)
 	u.refused(ctx, b)
-	// and one that comes from nothing: the cluster says so, too.
+	// With an empty data directory it is refused too, and the cluster logs the reason.
 	marks := u.marks()
 	fresh, err := w.Stranger("n4", Options{Args: []string{"--expect", "0"}}, w.Seeds())
 	u.await(err)
@@ -98,7 +98,7 @@ func (u *upgrade) await(err error) {
 	}
 }
 
-// load publishes to and consumes from a queue for each node, until stop: then the publishers end.
+// load publishes to and consumes from one queue per node. Calling stop ends the publishers.
 func (u *upgrade) load(ctx context.Context) (stop func()) {
 	publishing, end := context.WithCancel(ctx)
 	consuming, leave := context.WithCancel(ctx)
@@ -114,15 +114,15 @@ func (u *upgrade) load(ctx context.Context) (stop func()) {
 		p := traffic.NewPublisher(traffic.Publisher{Ledger: l, Addrs: ring, Queue: q, Rate: u.rate, Window: u.rate, Size: 200})
 		slices.Reverse(ring[1:])
 		c := traffic.NewConsumer(traffic.Consumer{Ledger: l, Addrs: ring[1:], Queue: q, Prefetch: 50})
-		publishers.Go(func() { _ = p.Run(publishing) }) // the ledger says what went wrong
+		publishers.Go(func() { _ = p.Run(publishing) }) // failures show up in the ledger
 		consumers.Go(func() { _ = c.Run(consuming) })
 	}
 	u.t.Cleanup(func() { leave(); consumers.Wait() })
 	return sync.OnceFunc(func() { end(); publishers.Wait() })
 }
 
-// confirms waits for three seconds' confirms on a queue, in which a level that could rise would, and
-// for one on each.
+// confirms waits for three seconds' worth of confirms on one queue, and at least one confirm on each. That is long
+// enough for the level to rise if it can.
 func (u *upgrade) confirms(ctx context.Context) {
 	u.t.Helper()
 	u.await(u.lanes[0].MoreConfirmed(ctx, 3*u.rate))
@@ -157,7 +157,7 @@ func (u *upgrade) stays(ctx context.Context, knows ...uint64) {
 	}))
 }
 
-// restart ends a node in good order and starts it as another build.
+// restart stops a node gracefully and starts it with the given binary.
 func (u *upgrade) restart(ctx context.Context, n *Node, binary string) {
 	u.t.Helper()
 	u.await(n.Stop(ctx))
@@ -167,7 +167,7 @@ func (u *upgrade) restart(ctx context.Context, n *Node, binary string) {
 	u.await(u.AwaitWhole(ctx))
 }
 
-// refused starts a node that is to end by itself, and to say why.
+// refused starts a node and expects it to exit with an explanation.
 func (u *upgrade) refused(ctx context.Context, n *Node) {
 	u.t.Helper()
 	mark := n.Log.Mark()
@@ -175,10 +175,10 @@ func (u *upgrade) refused(ctx context.Context, n *Node) {
 	select {
 	case <-n.Exited():
 	case <-ctx.Done():
-		u.t.Fatalf("%s runs on:\n%s", n.Name, n.Log.Tail(20))
+		u.t.Fatalf("%s is still running:\n%s", n.Name, n.Log.Tail(20))
 	}
 	if lines := n.Log.Matching(mark, "warren:", tooOldText); n.ExitCode() != 1 || len(lines) != 1 {
-		u.t.Errorf("%s ended with %d:\n%s", n.Name, n.ExitCode(), n.Log.Tail(20))
+		u.t.Errorf("%s exited with code %d:\n%s", n.Name, n.ExitCode(), n.Log.Tail(20))
 	}
 	if panics := n.Log.Matching(mark, "panic"); len(panics) > 0 {
 		u.t.Errorf("%s: %s", n.Name, panics)
@@ -192,7 +192,7 @@ func (u *upgrade) marks() (marks []int) {
 	return marks
 }
 
-// said waits until any node's log has such a line.
+// said waits until any node logs a line that contains all of parts.
 func (u *upgrade) said(ctx context.Context, marks []int, parts ...string) {
 	u.t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -209,7 +209,7 @@ func (u *upgrade) said(ctx context.Context, marks []int, parts ...string) {
 			return
 		}
 	}
-	u.t.Errorf("no node said %q", parts)
+	u.t.Errorf("no node logged %q", parts)
 }
 
 func (u *upgrade) digests(ctx context.Context) (all [][]Digest) {
@@ -222,8 +222,8 @@ func (u *upgrade) digests(ctx context.Context) (all [][]Digest) {
 	return all
 }
 
-// equal waits until each group was seen on every node with the same entries applied as on the
-// first: then their states must be the same, and right.
+// equal waits until each replica has been seen at the same applied index as the first node's. Their digests must then
+// match and satisfy right.
 func (u *upgrade) equal(ctx context.Context, right func(Digest) bool) {
 	u.t.Helper()
 	type at struct{ group, last uint64 }

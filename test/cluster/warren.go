@@ -16,12 +16,12 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// pollEvery is how often a status is asked while waiting for it to change.
+// pollEvery is the interval for polling node status.
 const pollEvery = 20 * time.Millisecond
 
-// Options are what may differ from a plain three-node cluster.
+// Options customizes a cluster. The default is three nodes.
 type Options struct {
-	Size   int      // nodes; 0 = 3
+	Size   int      // number of nodes; default 3
 	Secret string   // --secret; "" = none
 	Args   []string // more arguments for every node
 	Env    []string // more environment
@@ -35,11 +35,11 @@ type Warren struct {
 	Set
 	Opts Options
 
-	gossip []string // the nodes' gossip addresses: the seeds of all
+	gossip []string // the nodes' gossip addresses, which every node uses as seeds
 	binary string
 }
 
-// New makes a cluster in a temporary folder without starting it.
+// New creates a cluster in a temporary directory without starting it.
 func New(o Options) (*Warren, error) {
 	o.Size = cmp.Or(o.Size, 3)
 	bin := o.Binary
@@ -68,7 +68,7 @@ func New(o Options) (*Warren, error) {
 	return w, nil
 }
 
-// Run makes a cluster, starts it and waits until it serves on every node.
+// Run creates and starts a cluster, and waits until every node is ready.
 func Run(ctx context.Context, o Options) (*Warren, error) {
 	w, err := New(o)
 	if err != nil {
@@ -81,7 +81,7 @@ func Run(ctx context.Context, o Options) (*Warren, error) {
 	return w, nil
 }
 
-// Serve starts the nodes and waits until all serve and every group is led where it should be.
+// Serve starts the nodes and waits until all are ready and every group has its preferred leader.
 func (w *Warren) Serve(ctx context.Context) error {
 	for _, step := range []func(context.Context) error{w.Start, w.AwaitWhole, w.AwaitHome} {
 		if err := step(ctx); err != nil {
@@ -128,8 +128,8 @@ func (w *Warren) node(name, gossip string, seeds []string) (*Node, error) {
 	}, nil
 }
 
-// Stranger makes a node that was not asked for: with this name, these options,
-// and seeds. It is not one of w's nodes but ends with them.
+// Stranger creates an extra node with the given name, options and seeds. It is not one of w's nodes, but is stopped
+// with them.
 func (w *Warren) Stranger(name string, o Options, seeds []string) (*Node, error) {
 	gossip, err := ports.Address()
 	if err != nil {
@@ -149,9 +149,8 @@ func (w *Warren) Stranger(name string, o Options, seeds []string) (*Node, error)
 // Seeds is the gossip addresses of the nodes.
 func (w *Warren) Seeds() []string { return w.gossip }
 
-// AwaitWhole waits until every running node sees every other one alive, all
-// are voters of the meta group and every queue group is led: nothing is left
-// of a start or a fault.
+// AwaitWhole waits for the cluster to recover from a start or a fault: all running nodes see each other alive and vote
+// in the meta group, and every queue group has a leader.
 func (w *Warren) AwaitWhole(ctx context.Context) error {
 	return w.await(ctx, (*Node).outline, func(all []Status) string {
 		var ids []string
@@ -197,8 +196,7 @@ func whole(s Status, ids []string) string {
 	return ""
 }
 
-// AwaitHome waits until every group is led by the node that it prefers, too: what is
-// looked at closely must not see leadership on its way there.
+// AwaitHome also waits until every group has its preferred leader, so that no leadership transfer disturbs the test.
 func (w *Warren) AwaitHome(ctx context.Context) error {
 	return w.Await(ctx, func(all []Status) string {
 		for _, s := range all {
@@ -212,7 +210,7 @@ func (w *Warren) AwaitHome(ctx context.Context) error {
 	})
 }
 
-// Await asks all running nodes until what is missing is "".
+// Await polls the status of all running nodes until missing returns "".
 func (w *Warren) Await(ctx context.Context, missing func([]Status) string) error {
 	return w.await(ctx, (*Node).Status, missing)
 }
@@ -250,8 +248,7 @@ func (w *Warren) await(ctx context.Context, ask func(*Node, context.Context) (St
 	}
 }
 
-// QueueLeader waits until all running nodes name the same running leader of a
-// queue, and says which node it is.
+// QueueLeader waits until all running nodes agree on a running leader for the queue, and returns it.
 func (w *Warren) QueueLeader(ctx context.Context, queue string) (*Node, error) {
 	var leader *Node
 	err := w.Await(ctx, func(all []Status) string {
@@ -292,8 +289,7 @@ func (w *Warren) byID(all []Status, id string) *Node {
 	return nil
 }
 
-// environment is this process's without Warren's own settings, which would
-// reach the nodes as flags.
+// environment returns this process's environment without Warren's variables, which would configure the nodes.
 func environment() []string {
 	return slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "WARREN_") })
 }
@@ -303,7 +299,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// Root is the folder of the product's module, also for tests of another one.
+// Root returns the main module's directory, even when called from a nested module.
 var Root = sync.OnceValues(func() (string, error) {
 	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/warrenmq/warren").Output()
 	if err != nil {
@@ -312,7 +308,7 @@ var Root = sync.OnceValues(func() (string, error) {
 	return strings.TrimSpace(string(out)), nil
 })
 
-// CopySources fills a folder with what a clone of the tree would have, as it is now.
+// CopySources copies the source files of the working tree to a directory.
 func CopySources(folder string) error {
 	root, err := Root()
 	if err != nil {
@@ -335,7 +331,7 @@ var Binary = sync.OnceValues(func() (string, error) {
 	return build("warren")
 })
 
-// build makes the program from this tree under a name, with more arguments for the compiler.
+// build compiles the warren binary under the given name, with extra go build arguments.
 func build(name string, args ...string) (string, error) {
 	root, err := Root()
 	if err != nil {

@@ -13,7 +13,7 @@ func TestThreeNodesFormACluster(t *testing.T) {
 	must(t, w.Stop(within(t, time.Minute)))
 	for _, n := range w.Nodes {
 		if n.ExitCode() != 0 {
-			t.Errorf("%s ended with %d after SIGTERM:\n%s", n.Name, n.ExitCode(), n.Log.Tail(10))
+			t.Errorf("%s exited with code %d after SIGTERM:\n%s", n.Name, n.ExitCode(), n.Log.Tail(10))
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// With a zone for each replica, no two of a group are in the same one, however many nodes a zone has.
+// With as many zones as replicas, no two replicas of a group share a zone, regardless of zone sizes.
 func TestReplicasAreSpreadOverZones(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

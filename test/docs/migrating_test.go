@@ -26,7 +26,7 @@ var move = flag.Bool("move", false, "move clients from RabbitMQ, too, which take
 // the blue-green route with a publisher and a consumer at work, and a queue that has no consumer.
 func TestMoveFromRabbitMQ(t *testing.T) {
 	if !*move {
-		t.Skip("it is run with -move")
+		t.Skip("requires -move")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), moveLimit)
 	defer cancel()

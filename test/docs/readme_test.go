@@ -21,8 +21,8 @@ import (
 // usual are the ports of `make run`, except those of STOMP, which it skips if the offset puts them out of range.
 var usual = []int{1883, 1884, 1885, 5672, 5673, 5674, 7946, 7947, 7948, 7956, 7957, 7958, 15672, 15673, 15674, 15692, 15693, 15694}
 
-// TestReadme does what a newcomer does: `make run` in a fresh folder, the README's program and
-// commands, those of Getting started, and Ctrl-C.
+// TestReadme follows a new user's steps: `make run` in an empty directory, the program and commands in the README and
+// Getting started, and Ctrl-C.
 func TestReadme(t *testing.T) {
 	if _, err := cluster.Binary(); err != nil { // build before the time limit starts
 		t.Fatal(err)
@@ -38,7 +38,7 @@ func TestReadme(t *testing.T) {
 	t.Logf("make run serves after %.1f s", time.Since(begin).Seconds())
 
 	readme := read(t, "../../README.md")
-	program := exec.CommandContext(ctx, "/usr/bin/python3", "-c", moved(blocks(readme, "python"), offset)) // Debian's has pika
+	program := exec.CommandContext(ctx, "/usr/bin/python3", "-c", moved(blocks(readme, "python"), offset)) // the system Python has pika
 	if out, err := program.CombinedOutput(); err != nil || !strings.Contains(string(out), "Hello, Warren") {
 		t.Errorf("the program says %q, %v", out, err)
 	}
@@ -46,7 +46,7 @@ func TestReadme(t *testing.T) {
 	checkFailover(t, run(ctx, t, folder, bin, moved(shell(read(t, started)), offset)))
 	interrupted := time.Now()
 	stop()
-	t.Logf("it ends %.1f s after Ctrl-C", time.Since(interrupted).Seconds())
+	t.Logf("exited %.1f s after Ctrl-C", time.Since(interrupted).Seconds())
 }
 
 // checkFailover checks the output of Getting started: the killed node led the queue, and another leader has all its messages.
@@ -67,8 +67,7 @@ func moved(program string, offset int) string {
 	})
 }
 
-// makeRun runs `make run`, without the compiler, in a folder that has the programs already, and
-// returns when the cluster is ready. Calling stop simulates Ctrl-C.
+// makeRun runs `make run` with prebuilt binaries and returns when the cluster is ready. Calling stop simulates Ctrl-C.
 func makeRun(ctx context.Context, t *testing.T, folder string, offset int) (stop func()) {
 	t.Helper()
 	root, err := cluster.Root()
