@@ -42,7 +42,7 @@ func drawEpisodes(rng *rand.Rand, machines int, kind string) (episodes []episode
 			}
 		}
 		if slices.Contains(exclusiveKinds, first) {
-			episodes = append(episodes, episode{{Kind: first, On: rng.IntN(machines), For: time.Duration(rng.Int64N(int64(2 * time.Second)))}})
+			episodes = append(episodes, episode{{Kind: first, On: rng.IntN(machines), For: upTo(rng, 2*time.Second)}})
 			continue
 		}
 		index := slices.IndexFunc(kinds, func(k faultKind) bool { return k.name == first })
@@ -52,7 +52,7 @@ func drawEpisodes(rng *rand.Rand, machines int, kind string) (episodes []episode
 		e := episode{drawFault(rng, index, 0, machines)}
 		for len(e) < 3 && rng.IntN(3) == 0 {
 			last := e[len(e)-1]
-			e = append(e, drawFault(rng, drawKind(rng), last.At+time.Duration(rng.Int64N(int64(last.For))), machines))
+			e = append(e, drawFault(rng, drawKind(rng), last.At+upTo(rng, last.For), machines))
 		}
 		episodes = append(episodes, e)
 	}
@@ -79,10 +79,13 @@ func (e episode) victims() []int {
 // campaign runs the clients and the checks of test/chaos against a simulated cluster.
 type campaign struct {
 	c       *Cluster
-	faults  *Workload // without clients: it only injects faults
 	events  bytes.Buffer
 	rec     *history.Recorder
 	clients *workload.Clients
+	raw     *rawClients    // nil unless startRawClients was called
+	running sync.WaitGroup // the clients
+	// replayLogs compares the first machine's logs with the history of the raw clients. The logs must be complete.
+	replayLogs bool
 }
 
 // Campaign runs the episodes of a seed under the named workloads of test/chaos.
@@ -105,11 +108,22 @@ func Campaign(tb testing.TB, seed uint64, kind string, workloads []string, trace
 
 // runCampaign runs the episodes and reports the result to the test.
 func (c *Cluster) runCampaign(seed uint64, episodes []episode, trace bool) {
+	summary := c.campaign(seed, func(ctx context.Context, k *campaign) {
+		healthy := k.recover()
+		audit := k.startSeams(ctx)
+		for _, e := range episodes {
+			healthy = healthy && k.inject(e) && k.recover()
+		}
+		audit()
+	})
+	c.report(seed, fmt.Sprintf("%s, episodes %v", summary, episodes), trace)
+}
+
+func (c *Cluster) report(seed uint64, summary string, trace bool) {
 	tb := c.tb
-	summary := c.campaign(seed, episodes)
 	failures := c.Failed()
 	if len(failures) > 0 || trace || testing.Verbose() {
-		tb.Logf("seed %d: %s, episodes %v", seed, summary, episodes)
+		tb.Logf("seed %d: %s", seed, summary)
 	}
 	if len(failures) > 0 {
 		tb.Errorf("seed %d fails:\n%s", seed, strings.Join(failures, "\n"))
@@ -123,9 +137,10 @@ func usesFeatures(workloads []string) bool {
 	return slices.ContainsFunc(workload.Features(), func(f string) bool { return slices.Contains(workloads, f) })
 }
 
-// campaign reports violations through c.failure and returns a summary.
-func (c *Cluster) campaign(seed uint64, episodes []episode) string {
-	k := &campaign{c: c, faults: &Workload{c: c, h: newHistory(c)}}
+// campaign runs a script of faults under load, drains the queues and checks the history.
+// It reports violations through c.failure and returns a summary.
+func (c *Cluster) campaign(seed uint64, script func(context.Context, *campaign)) string {
+	k, began := &campaign{c: c}, time.Now()
 	k.rec = history.NewRecorder(&k.events) // its clock equals that of the log
 	var hosts []string
 	for _, m := range c.Machines {
@@ -138,7 +153,7 @@ func (c *Cluster) campaign(seed uint64, episodes []episode) string {
 	}
 
 	c.Start()
-	if !c.awaitShared() {
+	if !c.AwaitReady(time.Minute) || !c.awaitShared() {
 		return "the cluster did not form"
 	}
 	if err := k.clients.Declare(context.Background()); err != nil {
@@ -146,22 +161,19 @@ func (c *Cluster) campaign(seed uint64, episodes []episode) string {
 		return "no queues"
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() { k.clients.Run(ctx) })
-	healthy := k.recover()
-	audit := k.startSeams(ctx)
-	for _, e := range episodes {
-		healthy = healthy && k.inject(e) && k.recover()
-	}
-	audit()
+	defer stop()
+	k.running.Go(func() { k.clients.Run(ctx) })
+	script(ctx, k)
 	k.drain(ctx)
 	stop()
-	running.Wait()
+	k.running.Wait()
+	if k.raw != nil {
+		k.checkRawHistory()
+	}
 	k.rec.Record(history.Event{Type: history.End})
-	flushErr := k.rec.Flush()
-	events, err := history.Read(bytes.NewReader(k.events.Bytes()))
-	if err = errors.Join(flushErr, err); err != nil {
-		c.failure("the history is unreadable: %v", err)
+	events := k.history()
+	if k.replayLogs && len(c.Failed()) == 0 {
+		c.verifyLogs(events, began)
 	}
 	for _, v := range history.Check(events) {
 		c.failure("%.4f %s: %s", v.At.Seconds(), v.Kind, v.Detail)
@@ -178,6 +190,16 @@ func (c *Cluster) campaign(seed uint64, episodes []episode) string {
 		c.failure("cannot save the history: %v", err)
 	}
 	return summary + ", history and log in " + dir
+}
+
+// history returns the events so far. No client may be running.
+func (k *campaign) history() []history.Event {
+	flushErr := k.rec.Flush()
+	events, err := history.Read(bytes.NewReader(k.events.Bytes()))
+	if err := errors.Join(flushErr, err); err != nil {
+		k.c.failure("the history is unreadable: %v", err)
+	}
+	return events
 }
 
 // save keeps the evidence of a failed campaign, because its seed may not fail again.
@@ -204,9 +226,9 @@ func (k *campaign) inject(e episode) bool {
 		m.Wipe()
 		m.Start()
 	case "rolling":
-		return k.faults.rolling(rand.New(rand.NewPCG(uint64(f.For), 0)))
+		return k.c.rolling(rand.New(rand.NewPCG(uint64(f.For), 0)))
 	default:
-		k.faults.SufferAll(e)
+		k.c.SufferAll(e)
 	}
 	return true
 }
@@ -233,6 +255,9 @@ func (k *campaign) checkpoint(final bool) (met bool) {
 }
 
 func (k *campaign) drain(ctx context.Context) {
+	if k.raw != nil {
+		k.raw.stopLoad()
+	}
 	k.clients.Drain()
 	k.checkpoint(true)
 	var depths map[string]int
@@ -245,7 +270,7 @@ func (k *campaign) drain(ctx context.Context) {
 				return false
 			}
 		}
-		return err == nil
+		return err == nil && (k.raw == nil || k.c.replicasEmpty())
 	})
 	if !empty {
 		k.c.failure("messages left: %v, error: %v", depths, err)

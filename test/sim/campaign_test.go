@@ -12,6 +12,9 @@ import (
 )
 
 var (
+	seed              = flag.Uint64("seed", 0, "run only this seed, and print its log")
+	from              = flag.Uint64("from", 1, "the first seed")
+	schedules         = flag.Int("schedules", defaultSchedules, "how many schedules to run")
 	campaigns         = flag.Int("campaigns", defaultCampaigns, "how many campaigns with the AMQP workloads of test/chaos to run")
 	protocolCampaigns = flag.Int("protocol-campaigns", defaultProtocolCampaigns, "how many campaigns with the AMQP 1.0, STOMP and MQTT workloads to run")
 	featureCampaigns  = flag.Int("feature-campaigns", defaultFeatureCampaigns, "how many campaigns with the feature workloads to run")
@@ -19,6 +22,8 @@ var (
 	onlyFeatures      = flag.String("features", strings.Join(workload.Features(), ","), "the comma-separated workloads of TestFeatureCampaigns")
 	onlyFault         = flag.String("fault", "", "begin every episode of a campaign with this kind of fault")
 )
+
+func TestSchedules(t *testing.T) { runSeeds(t, *schedules, Schedule) }
 
 func TestCampaigns(t *testing.T) { runCampaigns(t, *campaigns, workload.AMQP) }
 
@@ -37,15 +42,15 @@ func TestFeatureCampaigns(t *testing.T) {
 }
 
 func TestSeamCampaigns(t *testing.T) {
-	runSeeds(t, *seamCampaigns, func(t *testing.T, seed uint64, trace bool) { SeamCampaign(t, seed, *onlyFault, trace) })
+	runSeeds(t, *seamCampaigns, func(t testing.TB, seed uint64, trace bool) { SeamCampaign(t, seed, *onlyFault, trace) })
 }
 
 func runCampaigns(t *testing.T, count int, workloads ...string) {
-	runSeeds(t, count, func(t *testing.T, seed uint64, trace bool) { Campaign(t, seed, *onlyFault, workloads, trace) })
+	runSeeds(t, count, func(t testing.TB, seed uint64, trace bool) { Campaign(t, seed, *onlyFault, workloads, trace) })
 }
 
 // runSeeds runs a campaign for each seed that the flags select, each in its own bubble.
-func runSeeds(t *testing.T, count int, campaign func(t *testing.T, seed uint64, trace bool)) {
+func runSeeds(t *testing.T, count int, campaign func(t testing.TB, seed uint64, trace bool)) {
 	if *seed != 0 {
 		synctest.Test(t, func(t *testing.T) { campaign(t, *seed, true) })
 		return

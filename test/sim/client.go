@@ -91,6 +91,26 @@ func (cl *Client) open() error {
 // Call sends a method and waits for its answer.
 func (cl *Client) Call(m wire.Method) (wire.Method, error) { return cl.callOn(channelNo, m) }
 
+// CallAll calls the methods in order, and stops at the first error.
+func (cl *Client) CallAll(methods ...wire.Method) error {
+	for _, m := range methods {
+		if _, err := cl.Call(m); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// endedBy reports whether the connection had ended at time t.
+func (cl *Client) endedBy(t time.Time) bool {
+	select {
+	case <-cl.ended:
+		return !cl.endedAt.After(t)
+	default:
+		return false
+	}
+}
+
 func (cl *Client) callOn(channel uint16, m wire.Method) (wire.Method, error) {
 	if err := cl.write(wire.AppendMethodFrame(nil, channel, m)); err != nil {
 		return nil, err

@@ -66,6 +66,10 @@ type Cluster struct {
 	failures []string
 
 	delays rpcDelays
+
+	faults      outages // every fault
+	unreachable outages // machines that some other node may fail to reach
+	isolated    outages // machines that cannot reach a majority
 }
 
 // wholeLogs are many snapshots, and logs of which nothing goes: they are read at the

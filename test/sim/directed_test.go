@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/wire"
+	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
 // directed runs a test with three nodes that serve.
@@ -243,31 +245,30 @@ func TestAllStopAndStartInAnyOrder(t *testing.T) {
 		for _, dark := range []bool{false, true} {
 			t.Run(fmt.Sprint(order, dark), func(t *testing.T) {
 				t.Parallel()
-				directed(t, func(t *testing.T, c *Cluster) {
-					w, err := NewWorkload(c, 3)
-					if err != nil {
-						t.Fatal(err)
-					}
-					w.Start(rand.New(rand.NewPCG(uint64(order[0]), uint64(order[1]))), 3, 3)
-					defer w.End()
-					time.Sleep(2 * time.Second)
-					over := w.h.trouble()
-					for _, m := range c.Machines {
-						if dark {
-							m.Crash()
-						} else {
-							m.Kill()
+				synctest.Test(t, func(t *testing.T) {
+					c := NewCluster(t, *seed, 3)
+					defer c.finish(t)
+					c.protocols = []string{workload.Metadata}
+					t.Log(c.campaign(*seed, func(ctx context.Context, k *campaign) {
+						k.replayLogs = true
+						k.startRawClients(ctx, rand.New(rand.NewPCG(uint64(order[0]), uint64(order[1]))))
+						time.Sleep(2 * time.Second)
+						over := c.faults.begin()
+						for _, m := range c.Machines {
+							if dark {
+								m.Crash()
+							} else {
+								m.Kill()
+							}
 						}
-					}
-					for _, i := range order {
-						time.Sleep(time.Second)
-						c.Machines[i].Start()
-					}
-					c.AwaitReady(15 * time.Second)
-					over()
-					time.Sleep(2 * time.Second)
-					w.Drain()
-					w.Verify()
+						for _, i := range order {
+							time.Sleep(time.Second)
+							c.Machines[i].Start()
+						}
+						c.AwaitReady(15 * time.Second)
+						over()
+						time.Sleep(2 * time.Second)
+					}))
 				})
 			})
 		}
@@ -421,20 +422,20 @@ func TestBootstrapUnderPartitions(t *testing.T) {
 				c := NewCluster(t, s, 3)
 				defer c.finish(t)
 				for _, m := range c.Machines {
-					time.Sleep(time.Duration(rng.Int64N(int64(300 * time.Millisecond))))
+					time.Sleep(upTo(rng, 300*time.Millisecond))
 					m.Start()
 				}
 				for range 6 {
-					time.Sleep(time.Duration(rng.Int64N(int64(400 * time.Millisecond))))
+					time.Sleep(upTo(rng, 400*time.Millisecond))
 					i, j := rng.IntN(3), rng.IntN(3)
 					switch {
 					case rng.IntN(3) == 0:
 						c.Machines[i].Crash()
-						time.Sleep(time.Duration(rng.Int64N(int64(300 * time.Millisecond))))
+						time.Sleep(upTo(rng, 300*time.Millisecond))
 						c.Machines[i].Start()
 					case i != j:
 						c.Cut(i, j)
-						time.AfterFunc(time.Duration(rng.Int64N(int64(3*time.Second))), func() { c.Mend(i, j) })
+						time.AfterFunc(upTo(rng, 3*time.Second), func() { c.Mend(i, j) })
 					}
 				}
 				if !c.AwaitReady(60 * time.Second) {

@@ -5,8 +5,8 @@
 // gossip and disks in memory. Directed tests inject faults by hand. Four kinds of runs draw them
 // from a seed:
 //
-//   - Schedule runs publishers, consumers and definition changes under overlapping faults. It then
-//     replays the nodes' logs and compares them with what the clients saw.
+//   - Schedule is a campaign with overlapping faults and the frame-level clients of raw_clients.go. It also
+//     replays a node's logs and compares them with the history.
 //   - Campaign runs the clients and checks of test/chaos under the same faults, and adds wiped disks
 //     and rolling restarts. The cluster must recover after each episode of faults. TestCampaigns uses
 //     the AMQP 0-9-1 clients, TestProtocolCampaigns the AMQP 1.0, STOMP and MQTT clients, and TestFeatureCampaigns the

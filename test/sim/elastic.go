@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
 // elasticTime is how long the cluster may take to be as it should be after nodes came,
@@ -22,98 +22,74 @@ func Elastic(tb testing.TB, seed uint64, trace bool) {
 	rng := rand.New(rand.NewPCG(seed, 2))
 	c := NewCluster(tb, seed, 3)
 	defer c.Close()
-	summary := c.elastic(rng)
-	failures := c.Failed()
-	if len(failures) > 0 || trace {
-		tb.Logf("seed %d: %s", seed, summary)
-	}
-	if len(failures) > 0 {
-		tb.Errorf("seed %d fails:\n%s", seed, strings.Join(failures, "\n"))
-	}
-	if trace {
-		tb.Log("\n" + c.log.String())
-	}
+	c.protocols = []string{workload.Metadata}
+	summary := c.campaign(seed, func(ctx context.Context, k *campaign) {
+		k.startRawClients(ctx, rng)
+		c.changeMembership(rng)
+	})
+	c.report(seed, summary, trace)
 }
 
-func (c *Cluster) elastic(rng *rand.Rand) string {
-	began := time.Now()
-	c.Start()
-	if !c.AwaitReady(time.Minute) || !c.awaitShared() {
-		return "the cluster does not form"
-	}
-	w, err := NewWorkload(c, 4)
-	if err != nil {
-		c.failure("queues cannot be declared: %v", err)
-		return "no queues"
-	}
-	w.Start(rng, 3, 6)
-	defer w.End()
-	over := w.h.trouble()
+func (c *Cluster) changeMembership(rng *rand.Rand) {
+	defer c.faults.begin()()
 	joined := []*Machine{c.Spare(), c.Spare()}
 	changes := []func() bool{
-		func() bool { return w.welcome(rng, joined[:1]) },
-		func() bool { return w.welcome(rng, joined[1:]) },
-		func() bool { return w.replaceDisk(rng, c.Machines[rng.IntN(3)]) },
-		func() bool { return w.rolling(rng) },
-		func() bool { return w.dismiss(rng, joined[1]) },
-		func() bool { return w.replaceDisk(rng, c.Machines[rng.IntN(3)]) },
-		func() bool { return w.dismiss(rng, joined[0]) },
+		func() bool { return c.welcome(rng, joined[:1]) },
+		func() bool { return c.welcome(rng, joined[1:]) },
+		func() bool { return c.replaceDisk(rng, c.Machines[rng.IntN(3)]) },
+		func() bool { return c.rolling(rng) },
+		func() bool { return c.dismiss(rng, joined[1]) },
+		func() bool { return c.replaceDisk(rng, c.Machines[rng.IntN(3)]) },
+		func() bool { return c.dismiss(rng, joined[0]) },
 	}
 	if rng.IntN(2) == 0 { // both at once
-		changes = slices.Replace(changes, 0, 2, func() bool { return w.welcome(rng, joined) })
+		changes = slices.Replace(changes, 0, 2, func() bool { return c.welcome(rng, joined) })
 	}
 	for _, change := range changes {
 		if !change() {
-			return "a change does not come about"
+			return
 		}
 	}
-	over()
-	w.Drain()
-	w.h.judgeThefts()
-	c.VerifyReplicas()
-	w.judgeDelivered()
-	published, confirmed, deliveries := w.h.counts()
-	return fmt.Sprintf("%d published, %d confirmed, %d deliveries, %v in all", published, confirmed, deliveries, time.Since(began))
 }
 
 // disturbed lets a fault come and go while nodes change, or not.
-func (w *Workload) disturbed(rng *rand.Rand) {
-	time.Sleep(time.Duration(rng.Int64N(int64(3 * time.Second))))
+func (c *Cluster) disturbed(rng *rand.Rand) {
+	time.Sleep(upTo(rng, 3*time.Second))
 	kinds := []string{"kill", "powercut", "restart", "isolate", "slowdisk", ""}
-	f := Fault{Kind: kinds[rng.IntN(len(kinds))], On: rng.IntN(3), For: 200*time.Millisecond + time.Duration(rng.Int64N(int64(3*time.Second))), With: 50 * time.Millisecond}
+	f := Fault{Kind: kinds[rng.IntN(len(kinds))], On: rng.IntN(3), For: 200*time.Millisecond + upTo(rng, 3*time.Second), With: 50 * time.Millisecond}
 	if f.Kind != "" {
-		w.Suffer(f)
+		c.Suffer(f)
 	}
 }
 
-func (w *Workload) welcome(rng *rand.Rand, machines []*Machine) bool {
+func (c *Cluster) welcome(rng *rand.Rand, machines []*Machine) bool {
 	for _, m := range machines {
 		m.Start()
 	}
-	w.disturbed(rng)
-	return w.c.awaitShared()
+	c.disturbed(rng)
+	return c.awaitShared()
 }
 
 // replaceDisk lets a machine come back with nothing.
-func (w *Workload) replaceDisk(rng *rand.Rand, m *Machine) bool {
+func (c *Cluster) replaceDisk(rng *rand.Rand, m *Machine) bool {
 	if rng.IntN(2) == 0 {
 		m.Kill()
 	} else {
 		m.Crash()
 	}
-	time.Sleep(time.Duration(rng.Int64N(int64(20 * time.Second))))
+	time.Sleep(upTo(rng, 20*time.Second))
 	m.Wipe()
 	m.Start()
-	return w.c.awaitShared() // with two replicas of three left, another fault would be one too many
+	return c.awaitShared() // with two replicas of three left, another fault would be one too many
 }
 
 // rolling stops and starts one node after the other.
-func (w *Workload) rolling(rng *rand.Rand) bool {
-	for _, m := range w.c.all() {
+func (c *Cluster) rolling(rng *rand.Rand) bool {
+	for _, m := range c.all() {
 		m.Stop()
-		time.Sleep(time.Duration(rng.Int64N(int64(3 * time.Second))))
+		time.Sleep(upTo(rng, 3*time.Second))
 		m.Start()
-		if !w.c.awaitShared() {
+		if !c.awaitShared() {
 			return false
 		}
 	}
@@ -121,10 +97,10 @@ func (w *Workload) rolling(rng *rand.Rand) bool {
 }
 
 // dismiss takes a node away for good, drained or not.
-func (w *Workload) dismiss(rng *rand.Rand, m *Machine) bool {
+func (c *Cluster) dismiss(rng *rand.Rand, m *Machine) bool {
 	if n := m.Node(); n != nil && rng.IntN(2) == 0 {
 		if err := n.Drain(context.Background()); err != nil {
-			w.c.failure("%s cannot be drained: %v", m.Name, err)
+			c.failure("%s cannot be drained: %v", m.Name, err)
 			return false
 		}
 		m.Stop()
@@ -132,8 +108,8 @@ func (w *Workload) dismiss(rng *rand.Rand, m *Machine) bool {
 		m.Crash()
 	}
 	last := "nobody was asked"
-	ok := w.c.Await(30*time.Second, m.Name+" is forgotten", func() bool {
-		n := w.c.Machines[0].Node()
+	ok := c.Await(30*time.Second, m.Name+" is forgotten", func() bool {
+		n := c.Machines[0].Node()
 		if n == nil {
 			return false
 		}
@@ -142,10 +118,10 @@ func (w *Workload) dismiss(rng *rand.Rand, m *Machine) bool {
 		return err == nil
 	})
 	if !ok {
-		w.c.failure("%s is not forgotten: %s", m.Name, last)
+		c.failure("%s is not forgotten: %s", m.Name, last)
 	}
-	w.disturbed(rng)
-	return ok && w.c.awaitShared()
+	c.disturbed(rng)
+	return ok && c.awaitShared()
 }
 
 // awaitShared waits until the nodes that run share all groups, each with its replicas,
@@ -211,17 +187,4 @@ func unshared(s *control.Status, running []*control.Status, groupsPerNode int) s
 		}
 	}
 	return ""
-}
-
-// judgeDelivered looks for what was confirmed and has never come.
-func (w *Workload) judgeDelivered() {
-	w.h.mu.Lock()
-	defer w.h.mu.Unlock()
-	for _, m := range w.h.messages {
-		for _, name := range m.queues {
-			if !m.confirmed.IsZero() && m.copies[name].times == 0 {
-				w.c.failure("%s was confirmed by %s and was never delivered by %s", m.id, m.machine.Name, name)
-			}
-		}
-	}
 }

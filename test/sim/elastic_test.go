@@ -2,9 +2,7 @@ package sim
 
 import (
 	"flag"
-	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker/wire"
@@ -15,17 +13,7 @@ var elastics = flag.Int("elastics", 1, "how many schedules of nodes that come an
 
 // Nodes join, lose their disks, are restarted, drained and forgotten under load.
 func TestNodesComeAndGo(t *testing.T) {
-	if *seed != 0 {
-		synctest.Test(t, func(t *testing.T) { Elastic(t, *seed, true) })
-		return
-	}
-	for i := range *elastics {
-		n := *from + uint64(i)
-		t.Run(fmt.Sprint(n), func(t *testing.T) {
-			t.Parallel()
-			synctest.Test(t, func(t *testing.T) { Elastic(t, n, false) })
-		})
-	}
+	runSeeds(t, *elastics, Elastic)
 }
 
 // A queue gets a group of the size that it asks for, and one that the cluster is too small

@@ -73,12 +73,17 @@ const longFault = 12 * time.Second
 // Draw makes a schedule: a few faults within the time of the load. They may overlap.
 func Draw(rng *rand.Rand, load time.Duration, machines int) []Fault {
 	var faults []Fault
-	at := time.Duration(rng.Int64N(int64(2 * time.Second)))
+	at := upTo(rng, 2*time.Second)
 	for at < load {
 		faults = append(faults, drawFault(rng, drawKind(rng), at, machines))
-		at += 300*time.Millisecond + time.Duration(rng.Int64N(int64(6*time.Second)))
+		at += 300*time.Millisecond + upTo(rng, 6*time.Second)
 	}
 	return faults
+}
+
+// upTo returns a random duration below limit.
+func upTo(rng *rand.Rand, limit time.Duration) time.Duration {
+	return time.Duration(rng.Int64N(int64(limit)))
 }
 
 // drawKind picks an index into kinds, by weight.
@@ -95,16 +100,16 @@ func drawKind(rng *rand.Rand) (kind int) {
 
 func drawFault(rng *rand.Rand, kind int, at time.Duration, machines int) Fault {
 	k := kinds[kind]
-	f := Fault{Kind: k.name, At: at, On: rng.IntN(machines), For: 200*time.Millisecond + time.Duration(rng.Int64N(int64(k.longly)))}
+	f := Fault{Kind: k.name, At: at, On: rng.IntN(machines), For: 200*time.Millisecond + upTo(rng, k.longly)}
 	switch f.Kind {
 	case "flip":
 		f.On = machines - 1 // damage is mended from a majority that is whole, and the first one's log is read at the end
 	case "slowdisk":
-		f.With = 20*time.Millisecond + time.Duration(rng.Int64N(int64(400*time.Millisecond)))
+		f.With = 20*time.Millisecond + upTo(rng, 400*time.Millisecond)
 	case "slowlinks":
-		f.With = 5*time.Millisecond + time.Duration(rng.Int64N(int64(200*time.Millisecond)))
+		f.With = 5*time.Millisecond + upTo(rng, 200*time.Millisecond)
 	case "slowbeats", "slowappends", "slowcalls", "overtake":
-		f.With = 100*time.Millisecond + time.Duration(rng.Int64N(int64(3*time.Second)))
+		f.With = 100*time.Millisecond + upTo(rng, 3*time.Second)
 	case "longpause", "longisolate", "longbridge":
 		f.For += longFault
 	}
@@ -112,15 +117,14 @@ func drawFault(rng *rand.Rand, kind int, at time.Duration, machines int) Fault {
 }
 
 // Suffer lets one fault come and go.
-func (w *Workload) Suffer(f Fault) {
-	c := w.c
+func (c *Cluster) Suffer(f Fault) {
 	m := c.Machines[f.On]
-	defer w.h.trouble()()
+	defer c.faults.begin()()
 	f.Kind = strings.TrimPrefix(f.Kind, "long")
 	switch f.Kind { // what may keep a leader from a consumer's node for longer than it waits
 	case "isolate", "mute", "deaf", "bridge", "slowlinks", "hang", "eio",
 		"pause", "reject", "rejectout", "rejectin", "rejectbridge", "freeze", "slowbeats", "slowappends", "slowcalls", "overtake":
-		defer w.h.unreached(w.touched(f)...)()
+		defer c.unreachable.begin(c.touched(f)...)()
 	}
 	switch f.Kind {
 	case "kill":
@@ -137,18 +141,18 @@ func (w *Workload) Suffer(f Fault) {
 		m.Start()
 	case "isolate":
 		mend := c.Isolate(f.On)
-		over := w.h.isolated(m)
+		over := c.isolated.begin(m)
 		time.Sleep(f.For)
 		over()
 		mend()
 	case "bridge", "mute", "deaf":
-		w.oneWay(f)
+		c.oneWay(f)
 	case "reject", "rejectout", "rejectin", "rejectbridge", "proxy":
-		w.reject(f)
+		c.reject(f)
 	case "slowbeats", "slowappends", "slowcalls":
-		w.delayRPCs(f)
+		c.delayRPCs(f)
 	case "overtake":
-		w.overtake(f)
+		c.overtake(f)
 	case "clockstep":
 		m.SetClock(f.With)
 		time.Sleep(f.For)
@@ -172,7 +176,7 @@ func (w *Workload) Suffer(f Fault) {
 		time.Sleep(f.For)
 		m.SlowDisk(syncTime)
 	case "hang", "eio":
-		w.dying(m, f)
+		c.dying(m, f)
 	case "slowlinks":
 		c.logger.Info("-- links are slow", "node", m.Name, "latency", f.With)
 		c.delay(m, f.With)
@@ -195,24 +199,23 @@ func (w *Workload) Suffer(f Fault) {
 			time.Sleep(f.For / 8)
 		}
 	default:
-		w.many(f)
+		c.many(f)
 	}
 }
 
 // touched are the machines whose links a fault concerns.
-func (w *Workload) touched(f Fault) []*Machine {
+func (c *Cluster) touched(f Fault) []*Machine {
 	if strings.HasSuffix(f.Kind, "bridge") {
-		return []*Machine{w.c.Machines[f.On], w.c.Machines[w.c.other(f.On)]}
+		return []*Machine{c.Machines[f.On], c.Machines[c.other(f.On)]}
 	}
-	return []*Machine{w.c.Machines[f.On]}
+	return []*Machine{c.Machines[f.On]}
 }
 
 // other is the other end of a bridge.
 func (c *Cluster) other(i int) int { return (i + 1) % len(c.Machines) }
 
 // oneWay cuts single links: between two machines, or all one way.
-func (w *Workload) oneWay(f Fault) {
-	c := w.c
+func (c *Cluster) oneWay(f Fault) {
 	c.logger.Info("-- "+f.Kind, "node", c.Machines[f.On].Name)
 	var links []link
 	switch f.Kind {
@@ -242,7 +245,7 @@ const dyingTime = scheduleStallTimeout + 5*time.Second
 
 // dying lets a disk hang or fail: the process must end by itself. It notices by what
 // it writes: one that is cut off too may have nothing to write.
-func (w *Workload) dying(m *Machine, f Fault) {
+func (c *Cluster) dying(m *Machine, f Fault) {
 	began := time.Now()
 	ended := m.BreakDisk(f.Kind == "hang")
 	if ended == nil {
@@ -253,8 +256,8 @@ func (w *Workload) dying(m *Machine, f Fault) {
 	select {
 	case <-ended:
 	case <-timer.C:
-		if w.h.aloneSince(began) {
-			w.c.failure("%s still runs %v after its disk broke (%s)", m.Name, dyingTime, f.Kind)
+		if c.faults.count(nil, time.Now(), began) <= 1 {
+			c.failure("%s still runs %v after its disk broke (%s)", m.Name, dyingTime, f.Kind)
 		}
 		m.Kill()
 	}
@@ -263,9 +266,9 @@ func (w *Workload) dying(m *Machine, f Fault) {
 }
 
 // many hits several machines at once.
-func (w *Workload) many(f Fault) {
-	n := len(w.c.Machines)
-	hit := w.c.Machines
+func (c *Cluster) many(f Fault) {
+	n := len(c.Machines)
+	hit := c.Machines
 	if f.Kind == "killtwo" || f.Kind == "cuttwo" {
 		hit = []*Machine{hit[f.On], hit[(f.On+1)%n]}
 	}

@@ -36,8 +36,8 @@ func (c *Cluster) dropGossip(links []link) (restore func()) {
 
 // reject resets and refuses connections between running nodes, which looks like a dead process.
 // The kind "proxy" is a proxy restarting in front of one peer port, so gossip still passes.
-func (w *Workload) reject(f Fault) {
-	c, m := w.c, w.c.Machines[f.On]
+func (c *Cluster) reject(f Fault) {
+	m := c.Machines[f.On]
 	var links []link
 	switch f.Kind {
 	case "reject":
@@ -58,7 +58,7 @@ func (w *Workload) reject(f Fault) {
 		defer c.dropGossip(links)()
 	}
 	if f.Kind == "reject" {
-		defer w.h.isolated(m)()
+		defer c.isolated.begin(m)()
 	}
 	time.Sleep(f.For)
 }

@@ -86,8 +86,7 @@ func (c *Cluster) delayClass(links []link, class rpcClass, by time.Duration) (re
 }
 
 // delayRPCs delays one class of the requests that a node sends, receives, or both.
-func (w *Workload) delayRPCs(f Fault) {
-	c := w.c
+func (c *Cluster) delayRPCs(f Fault) {
 	class := map[string]rpcClass{"slowbeats": heartbeats, "slowappends": appends, "slowcalls": otherCalls}[f.Kind]
 	from, to := c.linksFrom(f.On), c.linksTo(f.On)
 	links := [][]link{from, to, slices.Concat(from, to)}[f.For%3] // the duration is random
@@ -98,8 +97,7 @@ func (w *Workload) delayRPCs(f Fault) {
 }
 
 // overtake lets a leader that was replaced get the heartbeats of the new term well before any append.
-func (w *Workload) overtake(f Fault) {
-	c := w.c
+func (c *Cluster) overtake(f Fault) {
 	c.logger.Info("-- heartbeats overtake appends", "node", c.Machines[f.On].Name, "by", f.With)
 	defer c.delayClass(c.linksTo(f.On), appends, f.With)()
 	heal := c.Isolate(f.On)

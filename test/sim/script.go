@@ -57,10 +57,8 @@ func (s *Script) confirmed(tag uint64, multiple, ack bool) {
 // Must calls and fails the test when the broker does not answer with it.
 func (s *Script) Must(ms ...wire.Method) {
 	s.tb.Helper()
-	for _, m := range ms {
-		if _, err := s.Call(m); err != nil {
-			s.tb.Fatalf("%s: %v", m.Name(), err)
-		}
+	if err := s.CallAll(ms...); err != nil {
+		s.tb.Fatal(err)
 	}
 }
 

@@ -38,7 +38,7 @@ func drawSeamEpisodes(rng *rand.Rand, machines int, kind string) (episodes []epi
 }
 
 func drawSeamEpisode(rng *rand.Rand, machines int, kind string) episode {
-	upTo := func(d time.Duration) time.Duration { return time.Duration(rng.Int64N(int64(d))) }
+	upTo := func(d time.Duration) time.Duration { return upTo(rng, d) }
 	f := Fault{Kind: kind, On: rng.IntN(machines), For: time.Second + upTo(3*time.Second)}
 	switch kind {
 	case "metalag":

@@ -2,6 +2,7 @@ package workload
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -48,6 +49,26 @@ func (c *Clients) changeMetadata(ctx context.Context, node int) {
 		}
 		<-ctx.Done()
 	})
+}
+
+// InspectEverywhere records a passive declare of an object through each node, and fails unless the nodes agree.
+func (c *Clients) InspectEverywhere(ctx context.Context, object string) error {
+	send := queueOperation
+	if strings.HasPrefix(object, "exchange") {
+		send = exchangeOperation
+	}
+	var outcomes []history.Outcome
+	for node := 1; node <= len(c.hosts); node++ {
+		began, op := c.rec.Now(), history.Operation{Object: object, Verb: history.Inspect, Variant: 1}
+		err := c.request(ctx, node, func(ch *amqp.Channel) error { return send(ch, op) })
+		op.Outcome = outcome(err)
+		c.rec.Record(history.Event{Type: history.Metadata, Node: node, Since: began, Operation: &op})
+		outcomes = append(outcomes, op.Outcome)
+		if op.Outcome == history.Unknown || op.Outcome != outcomes[0] {
+			return errors.Join(fmt.Errorf("the nodes answered %v to a passive declare of %s", outcomes, object), err)
+		}
+	}
+	return nil
 }
 
 func (s *session) reopenChannel() error {

@@ -30,6 +30,9 @@ const (
 // Seams is the workload that combines features and protocols. See SeamRound.
 const Seams = "seams"
 
+// Metadata selects only the part of the AMQP workload that declares and deletes queues and exchanges.
+const Metadata = "metadata"
+
 // Names lists all workloads.
 func Names() []string { return append([]string{AMQP, AMQP10, STOMP, MQTT, Seams}, Features()...) }
 
@@ -140,6 +143,8 @@ func (c *Clients) Run(ctx context.Context) {
 	for node := 1; c.uses(AMQP) && node <= len(c.hosts); node++ {
 		clients.Go(func() { c.changeTopology(ctx, node) })
 		clients.Go(func() { c.useTransientQueues(ctx, node) })
+	}
+	for node := 1; (c.uses(AMQP) || c.uses(Metadata)) && node <= len(c.hosts); node++ {
 		clients.Go(func() { c.changeMetadata(ctx, node) })
 	}
 	if c.uses(AMQP10) {

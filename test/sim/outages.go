@@ -1,0 +1,46 @@
+package sim
+
+import (
+	"slices"
+	"sync"
+	"time"
+)
+
+// recoveryTime is how long the cluster may take to recover after a fault has ended.
+const recoveryTime = 8 * time.Second
+
+// outages records the periods in which faults had some effect. It is safe for concurrent use.
+type outages struct {
+	mu   sync.Mutex
+	list []*outage
+}
+
+type outage struct {
+	machines []*Machine
+	from, to time.Time // to is zero until the outage ends
+}
+
+func (o *outages) begin(machines ...*Machine) (end func()) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	current := &outage{machines: machines, from: time.Now()}
+	o.list = append(o.list, current)
+	return func() {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		current.to = time.Now()
+	}
+}
+
+// count returns how many outages of m began before one time and lasted beyond another. A nil m matches every outage.
+func (o *outages) count(m *Machine, beganBefore, lastedBeyond time.Time) (n int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, p := range o.list {
+		affected := m == nil || slices.Contains(p.machines, m)
+		if affected && p.from.Before(beganBefore) && (p.to.IsZero() || p.to.After(lastedBeyond)) {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,173 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/cluster/log"
+	"github.com/warrenmq/warren/test/chaos/history"
+)
+
+const (
+	// lateEntries is how many entries may follow the comparison of the replicas, because leaders remove deleted queues lazily.
+	lateEntries = 20
+	// lateTime is how long after its settlement was appended a message may still be delivered. The leader may have been
+	// cut off before the commit, and a cut connection keeps the data that is in flight.
+	lateTime = 12 * time.Second
+)
+
+// logged is one message of one queue, according to the log.
+type logged struct {
+	copyID
+	number    uint64
+	settled   time.Time // when its first settlement was appended
+	delivered bool
+}
+
+// loggedQueue holds the messages of a queue in order.
+type loggedQueue struct {
+	name     string
+	messages []*logged
+}
+
+// verifyLogs kills the nodes, replays the first machine's logs, and compares them with a history that starts at began.
+func (c *Cluster) verifyLogs(events []history.Event, began time.Time) {
+	hashes := c.VerifyReplicas()
+	queues := map[queue.ID]*loggedQueue{}
+	for _, q := range c.Machines[0].Node().Status().Queues {
+		if slices.Contains(rawQueues, q.Name) {
+			queues[queue.ID(q.ID)] = &loggedQueue{name: q.Name}
+		}
+	}
+	for _, m := range c.Machines {
+		m.Kill()
+	}
+	l, err := log.Open(c.Machines[0].disk.files, "/data/log", log.Config{SegmentBytes: segmentBytes, Logger: c.logger})
+	if err != nil {
+		c.failure("cannot open the log: %v", err)
+		return
+	}
+	defer l.Close()
+	if corrupt := l.Corrupt(); len(corrupt) > 0 {
+		c.failure("corrupt groups: %v", corrupt)
+	}
+	for _, id := range l.Groups() {
+		last, err := replay(l.Group(id), queues)
+		if err != nil || !slices.Contains(last, hashes[id]) {
+			c.failure("the log of group %d does not replay to the state of its replicas (error: %v)", id, err)
+		}
+	}
+	for _, q := range queues {
+		c.verifyQueue(q, events, began)
+	}
+}
+
+// replay applies a group's log to a new state and adds its messages to queues. It returns the hashes of the last states.
+func replay(g *log.Group, queues map[queue.ID]*loggedQueue) (hashes []uint64, err error) {
+	state := queue.NewState()
+	first, err := g.FirstIndex()
+	if err != nil {
+		return nil, err
+	}
+	last, err := g.LastIndex()
+	if err != nil {
+		return nil, err
+	}
+	for i := first; i <= last; i++ {
+		if i+lateEntries > last {
+			hashes = append(hashes, state.Hash())
+		}
+		var e raft.Log
+		if err := g.GetLog(i, &e); err != nil {
+			return nil, err
+		}
+		if e.Type != raft.LogCommand {
+			continue
+		}
+		commands, err := queue.Decode(e.Data)
+		if err != nil {
+			return nil, err
+		}
+		state.Apply(queue.Entry{Index: i, Term: e.Term, AppendedAt: e.AppendedAt, Commands: commands})
+		for id, q := range queues {
+			if err := q.addNew(state.Queue(id), e.Data); err != nil {
+				return nil, err
+			}
+		}
+		for _, c := range commands {
+			if s, ok := c.(queue.Settle); ok && queues[s.Queue] != nil {
+				queues[s.Queue].settle(s.Ranges, e.AppendedAt)
+			}
+		}
+	}
+	return append(hashes, state.Hash()), nil
+}
+
+// addNew adds the messages that a batch has just appended to state, which may be nil.
+func (q *loggedQueue) addNew(state *queue.Queue, batch []byte) error {
+	for n := uint64(len(q.messages)) + 1; state != nil && n < state.NextSeq(); n++ {
+		it, ok := state.Lookup(n)
+		if !ok {
+			return fmt.Errorf("%s: message %d is missing right after its append", q.name, n)
+		}
+		m, err := queue.ReadMessage(batch, it.Ref.Ordinal)
+		if err != nil {
+			return err
+		}
+		id, intact := parseRawBody(q.name, string(m.Body))
+		if !intact {
+			return fmt.Errorf("%s: message %d has the corrupt body %.40q", q.name, n, m.Body)
+		}
+		q.messages = append(q.messages, &logged{copyID: id, number: n})
+	}
+	return nil
+}
+
+func (q *loggedQueue) settle(ranges []queue.Range, at time.Time) {
+	for _, r := range ranges {
+		for n := r.First; n <= min(r.Last, uint64(len(q.messages))); n++ {
+			if m := q.messages[n-1]; m.settled.IsZero() {
+				m.settled = at
+			}
+		}
+	}
+}
+
+// verifyQueue requires that the log holds exactly the delivered messages, once each and in order.
+// history.Check requires that those were published, and that they include all confirmed messages.
+func (c *Cluster) verifyQueue(q *loggedQueue, events []history.Event, began time.Time) {
+	byID := map[copyID]*logged{}
+	for _, m := range q.messages {
+		if byID[m.copyID] != nil {
+			c.failure("%v is in the log twice", m.copyID)
+		}
+		byID[m.copyID] = m
+	}
+	highest := map[int]uint64{} // by the connection of a publisher or consumer
+	for _, e := range events {
+		id := copyID{q.name, e.Client, e.Seq}
+		m, delivery := byID[id], e.Type == history.Deliver && e.Queue == q.name
+		if delivery && m == nil {
+			c.failure("%v was delivered, but is not in the log", id)
+		}
+		if m == nil || (!delivery && e.Type != history.Publish) {
+			continue
+		}
+		if m.number < highest[e.Subscription] && !e.Redelivered {
+			c.failure("%s of %v: number %d follows %d on one connection", e.Type, id, m.number, highest[e.Subscription])
+		}
+		if late := began.Add(e.At).Sub(m.settled); !m.settled.IsZero() && late > lateTime {
+			c.failure("%v was delivered %v after it was settled", id, late)
+		}
+		highest[e.Subscription], m.delivered = max(highest[e.Subscription], m.number), m.delivered || delivery
+	}
+	for _, m := range q.messages {
+		if !m.delivered || m.settled.IsZero() {
+			c.failure("%v is in the log, but was not both delivered and settled", m.copyID)
+		}
+	}
+}
