@@ -26,13 +26,7 @@ const (
 // backlog fills one queue that nobody consumes from, then drains it in order.
 // -n gives millions of messages.
 func backlog(ctx context.Context, r *run) error {
-	count := backlogMessages
-	switch {
-	case r.times > 0:
-		count = r.times * 1_000_000
-	case r.short:
-		count = backlogShort
-	}
+	count := r.size(backlogMessages, backlogShort, 1_000_000)
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
 		b := &deep{pump: pump{queue: "backlog", size: backlogBody, window: 4000}, w: w}
 		if err := declare(ctx, w.Nodes[0], b.queue); err != nil {

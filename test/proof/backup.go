@@ -35,7 +35,7 @@ var backedUpQueues = [][2]string{{"classic", "classic"}, {"quorum.1", "quorum"},
 
 // backupAndRestore backs up a cluster under load, restores it into another one under load, and compares the two.
 func backupAndRestore(ctx context.Context, r *run) (err error) {
-	size := int64(r.repeat(5)) * 1e9
+	size := int64(r.size(5, 1, 1)) * 1e9
 	if r.short {
 		size = 100e6
 	}

@@ -28,13 +28,7 @@ const (
 // churn moves many bytes through a queue whose first message stays
 // unacknowledged, and watches the disks. -n gives GiB.
 func churn(ctx context.Context, r *run) error {
-	gib := churnGiB
-	switch {
-	case r.times > 0:
-		gib = r.times
-	case r.short:
-		gib = churnShort
-	}
+	gib := r.size(churnGiB, churnShort, 1)
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
 		p := &pump{queue: "churn", size: churnBody, window: churnWindow}
 		// Whoever does not acknowledge for half an hour loses the channel otherwise.

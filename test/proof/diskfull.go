@@ -80,7 +80,7 @@ func diskfull(ctx context.Context, r *run) (err error) {
 			return err
 		}
 	}
-	for range r.repeat(3) {
+	for range r.size(3, 1, 1) {
 		if err := f.short(ctx); err != nil {
 			return err
 		}

@@ -76,7 +76,7 @@ func failover(ctx context.Context, r *run) error {
 }
 
 func (f *failoverRun) strikeAll(ctx context.Context) error {
-	kills, stops := f.repeat(10), min(3, f.repeat(3))
+	kills, stops := f.size(10, 1, 1), min(3, f.size(3, 1, 1))
 	stopRoles := []role{publishersNode, leadersNode, consumersNode}
 	if f.short {
 		stopRoles = stopRoles[1:2]

@@ -67,16 +67,15 @@ type run struct {
 // printf prints one line of figures.
 func (r *run) printf(format string, args ...any) { fmt.Fprintf(r.out, format+"\n", args...) }
 
-// repeat is how often to do something: as told, or once when short, or usual.
-func (r *run) repeat(usual int) int {
+// size returns the amount of work in the full or the short form. If -n is set, it returns that many units.
+func (r *run) size(full, short, unit int) int {
 	switch {
 	case r.times > 0:
-		return r.times
+		return r.times * unit
 	case r.short:
-		return 1
-	default:
-		return usual
+		return short
 	}
+	return full
 }
 
 func main() {

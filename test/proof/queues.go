@@ -32,13 +32,7 @@ const (
 // queues shows that many replicated queues cost little: to declare, to fail over,
 // to start and to keep. -n gives twenty thousands: times and memory may grow with them, idle CPU may not.
 func queues(ctx context.Context, r *run) error {
-	n := manyQueues
-	switch {
-	case r.times > 0:
-		n = r.times * manyQueues
-	case r.short:
-		n = manyQueuesShort
-	}
+	n := r.size(manyQueues, manyQueuesShort, manyQueues)
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
 		f := newFleet(n)
 		for _, part := range []func(context.Context, *run, *cluster.Warren) error{

@@ -21,13 +21,7 @@ const (
 // spill fills a non-durable queue far beyond the memory limit and drains it in order, with large
 // and with small messages, while request-reply traffic runs on the same node. -n gives gigabytes.
 func spill(ctx context.Context, r *run) error {
-	total := spillBytes
-	switch {
-	case r.times > 0:
-		total = r.times * 1_000_000_000
-	case r.short:
-		total = spillBytesShort
-	}
+	total := r.size(spillBytes, spillBytesShort, 1_000_000_000)
 	for _, p := range []pump{{queue: "backlog", size: 100_000, window: 500}, {queue: "backlog", size: 1000, window: 4000}} {
 		err := withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
 			r.printf("%d messages of %d bytes:", total/p.size, p.size)

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -32,7 +33,15 @@ func (c *Clients) groups() feature {
 			m.Headers, m.Timestamp = amqp.Table{"group": m.key}, time.Now()
 		},
 	}}}
-	for i := range 4 {
+	if q := &f.queues[0]; c.Volume.Messages > 0 {
+		q.period, q.backlog, q.args = 0, c.Volume.Messages, amqp.Table{"x-group-key": "correlation-id"}
+		// Each block of 200 messages has 40 keys, so the consumers compete for the same keys. Every key appears in two blocks.
+		q.customize = func(seq int, m *message) {
+			m.key = fmt.Sprint((seq/200*40 + seq%40) % (q.backlog / 10))
+			m.CorrelationId = m.key
+		}
+	}
+	for i := range cmp.Or(c.Volume.Clients, 4) {
 		node, rng := c.after(1, i), rand.New(rand.NewPCG(c.seed, uint64(1+i)))
 		f.clients = append(f.clients, func(ctx context.Context) {
 			c.reconnecting(ctx, node, func(s *session) { c.consumeGroups(ctx, s, node, rng) })
@@ -62,8 +71,11 @@ func (c *Clients) consumeGroups(ctx context.Context, s *session, node int, rng *
 				s.close()
 				return
 			}
-			// Only a current message takes time, so that the backlog of an outage is consumed quickly.
-			if time.Since(d.Timestamp) < 2*time.Second && !sleep(ctx, time.Duration(rng.Int64N(int64(groupWork)))) {
+			work := 2 * c.Volume.perMessage()
+			if time.Since(d.Timestamp) < 2*time.Second { // the backlog of an outage is consumed quickly
+				work = groupWork
+			}
+			if work > 0 && !sleep(ctx, time.Duration(rng.Int64N(int64(work)))) {
 				return
 			}
 			if rng.IntN(6) == 0 {

@@ -31,6 +31,7 @@ type queue struct {
 
 	publisher int           // the publisher's node
 	period    time.Duration // between publishes; 0 means no publisher
+	backlog   int           // messages that Declare publishes
 	alsoIn    string        // another queue that its messages must reach
 	readers   []reader
 	customize func(seq int, m *message) // see publisher

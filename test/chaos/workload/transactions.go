@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"strings"
@@ -31,9 +32,15 @@ func (c *Clients) transactions() feature {
 		{name: txLimited, home: 3, args: amqp.Table{"x-max-length": 2, "x-overflow": "reject-publish"},
 			readers: []reader{{nodes: []int{1}, breaks: 1500 * time.Millisecond}}},
 	}}
+	if c.Volume.Messages > 0 {
+		f.queues[0].period, f.queues[0].backlog = 0, c.Volume.Messages
+		for i, name := range outputs { // unlimited, and read after the last fault, so any second delivery is an error
+			f.queues[1+i] = queue{name: name, home: 2 + i, readers: on(history.Rules{Deferred: true, ExactlyOnce: true}, 1)}
+		}
+	}
 	var attempts atomic.Int64
-	for node := 1; node <= len(c.hosts); node++ {
-		w := &txWorker{Clients: c, node: node, outputs: outputs, attempts: &attempts, rng: rand.New(rand.NewPCG(c.seed, uint64(node)))}
+	for i := range cmp.Or(c.Volume.Clients, len(c.hosts)) {
+		w := &txWorker{Clients: c, node: c.after(1, i), outputs: outputs, attempts: &attempts, rng: rand.New(rand.NewPCG(c.seed, uint64(1+i)))}
 		f.clients = append(f.clients, w.run)
 	}
 	return f
@@ -59,10 +66,18 @@ func (w *txWorker) run(ctx context.Context) {
 		inbox, drop := sub.recordOnArrival(s)
 		defer drop()
 		for d := range inbox {
-			if (w.rng.IntN(5) == 0 && w.transact(s, d.Delivery, d.event, true) != nil) || w.transact(s, d.Delivery, d.event, false) != nil {
+			next := time.Now().Add(w.Volume.perMessage())
+			if w.rng.IntN(5) == 0 {
+				err = w.transact(s, d.Delivery, d.event, true)
+			}
+			if err == nil {
+				err = w.transact(s, d.Delivery, d.event, false)
+			}
+			if err != nil {
 				sleep(ctx, retryDelay)
 				return
 			}
+			sleep(ctx, time.Until(next))
 		}
 	})
 }

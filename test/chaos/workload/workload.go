@@ -51,6 +51,8 @@ type Clients struct {
 	// Lateness is how long after its time a healthy cluster may deliver a scheduled message.
 	// The simulator lowers it before it calls Declare.
 	Lateness time.Duration
+	// Volume is set by test/proof before it calls Declare.
+	Volume Volume
 
 	rec       *history.Recorder
 	hosts     []string
@@ -101,6 +103,11 @@ func (c *Clients) Declare(ctx context.Context) error {
 			r := &q.readers[i]
 			r.name = cmp.Or(r.name, q.name)
 			c.rec.Record(history.Event{Type: history.Declare, Queue: r.name, Rules: &r.rules})
+		}
+		if q.backlog > 0 {
+			if err := c.fill(ctx, q); err != nil {
+				return err
+			}
 		}
 		if q.period > 0 {
 			c.rec.Record(history.Event{Type: history.Publisher, Client: q.name, Node: q.publisher})

@@ -1,0 +1,110 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"time"
+
+	"github.com/warrenmq/warren/test/chaos/history"
+	"github.com/warrenmq/warren/test/chaos/workload"
+	"github.com/warrenmq/warren/test/cluster"
+)
+
+// messageGroups lets changing consumers work through a backlog of many keys, with ten messages for each key.
+func messageGroups(ctx context.Context, r *run) error {
+	v := workload.Volume{Messages: r.size(100_000, 10_000, 100_000), Clients: 50, Duration: r.killTime()}
+	return runVolume(ctx, r, "groups", v, "grouped")
+}
+
+// transfers moves each message of one queue into two others, with one transaction per message.
+// It needs many clients, because each transaction waits for several log entries in a row.
+func transfers(ctx context.Context, r *run) error {
+	v := workload.Volume{Messages: r.size(100_000, 5_000, 100_000), Clients: 120, Duration: r.killTime()}
+	return runVolume(ctx, r, "transactions", v, "tx-input", "tx-output", "tx-limited")
+}
+
+// runVolume runs a workload of test/chaos while the leaders of its queues are killed in turn, and checks the history.
+// The first queue holds the backlog.
+func runVolume(ctx context.Context, r *run, name string, v workload.Volume, queues ...string) error {
+	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
+		var recorded bytes.Buffer
+		rec := history.NewRecorder(&recorded)
+		clients := workload.New(rec, w.Addrs(), []string{name}, rand.Uint64())
+		clients.Volume = v
+		clients.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			host, _, _ := net.SplitHostPort(addr) // each host already includes its AMQP port
+			return new(net.Dialer).DialContext(ctx, network, host)
+		}
+		if err := declareApart(ctx, w, clients, queues); err != nil {
+			return err
+		}
+		working := inBackground(ctx, func(ctx context.Context) error { clients.Run(ctx); return nil })
+		stalled := killLeaders(ctx, r, w, queues, func() int {
+			left, err := ready(ctx, w.Nodes[0], queues[0])
+			if err != nil {
+				return 0
+			}
+			return v.Messages - left
+		}, v.Messages)
+		final := history.Event{Type: history.Checkpoint, Since: rec.Now(), Final: true}
+		stalled = errors.Join(stalled, limited(ctx, stallLimit, w.AwaitHome)) // a leader change could repeat a delivery
+		clients.Drain()
+		for len(rec.Overdue(final)) > 0 && rec.Now() < final.Since+drainLimit && ctx.Err() == nil {
+			time.Sleep(time.Second)
+		}
+		// The check of key owners needs the second acknowledgement of every message whose first one was lost.
+		time.Sleep(2 * time.Second)
+		working.stop()
+		time.Sleep(time.Second) // until the broker has requeued any message that a client still held
+		depths, depthErr := clients.Depths(ctx)
+		for queue, count := range depths {
+			rec.Record(history.Event{Type: history.Depth, Queue: queue, Count: count})
+		}
+		rec.Record(final)
+		rec.Record(history.Event{Type: history.End})
+		return errors.Join(stalled, depthErr, rec.Flush(), checkHistory(r, &recorded))
+	})
+}
+
+// declareApart declares and fills the queues, and checks that their leaders differ.
+func declareApart(ctx context.Context, w *cluster.Warren, clients *workload.Clients, queues []string) error {
+	if err := errors.Join(limited(ctx, stallLimit, w.AwaitHome), clients.Declare(ctx)); err != nil {
+		return err
+	}
+	led := map[*cluster.Node]string{}
+	for _, q := range queues {
+		leader, err := w.QueueLeader(ctx, q)
+		if err != nil {
+			return err
+		}
+		if other, ok := led[leader]; ok {
+			return fmt.Errorf("%s leads both %s and %s", leader.Name, other, q)
+		}
+		led[leader] = q
+	}
+	return nil
+}
+
+func checkHistory(r *run, recorded io.Reader) error {
+	events, err := history.Read(recorded)
+	report := history.Judge(events)
+	r.printf("%d messages, %d deliveries (%d redelivered), %d violations", report.Confirmed, report.Delivered, report.Flagged, len(report.Violations))
+	acknowledged := map[int]bool{} // only the groups workload records acknowledgements
+	for _, e := range events {
+		if e.Type == history.Ack {
+			acknowledged[e.Seq] = true
+		}
+	}
+	if n := len(acknowledged); n > 0 && n < report.Confirmed {
+		err = errors.Join(err, fmt.Errorf("only %d messages were acknowledged", n))
+	}
+	for _, v := range report.Violations[:min(5, len(report.Violations))] {
+		err = errors.Join(err, fmt.Errorf("%s at %.3f s: %s", v.Kind, v.At.Seconds(), v.Detail))
+	}
+	return err
+}
