@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"github.com/warrenmq/warren/test/internal/wait"
 )
 
 // maxConsumerConnections is a multiple of Nodes, so that the queues that share a connection have the same leader.
@@ -87,7 +89,7 @@ func (l *load) connectConsumers(ctx context.Context, c Cluster) error {
 			return err
 		}
 	}
-	return parallel(len(clients), func(i int) error {
+	return wait.Parallel(len(clients), func(i int) error {
 		for queue := i; queue < l.topology.Queues; queue += len(clients) {
 			if err := clients[i].Consume(ctx, l.topology, queue, l.onDelivery); err != nil {
 				return err
@@ -123,7 +125,7 @@ func (l *load) onDelivery(err error) {
 func (l *load) publish(ctx context.Context, duration time.Duration, limit int) error {
 	ctx, cancel := context.WithTimeout(ctx, duration)
 	defer cancel()
-	return parallel(len(l.publishers), func(i int) error { return l.runPublisher(ctx, l.publishers[i], limit) })
+	return wait.Parallel(len(l.publishers), func(i int) error { return l.runPublisher(ctx, l.publishers[i], limit) })
 }
 
 func (l *load) runPublisher(ctx context.Context, p *publisher, limit int) (err error) {
@@ -163,7 +165,7 @@ func (l *load) drain(ctx context.Context) error {
 	messages := l.published.Load()
 	deliveries := messages * l.topology.deliveriesPerMessage()
 	for l.confirmed.Load() < messages || l.delivered.Load() < deliveries {
-		if err := sleep(ctx, 5*time.Millisecond); err != nil {
+		if err := wait.Sleep(ctx, 5*time.Millisecond); err != nil {
 			return fmt.Errorf("got %d of %d confirms and %d of %d deliveries: %w", l.confirmed.Load(), messages, l.delivered.Load(), deliveries, err)
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/warrenmq/warren/test/internal/wait"
 )
 
 const (
@@ -119,10 +121,10 @@ func (s *session) measureLoad(ctx context.Context, l *load, duration time.Durati
 }
 
 func (s *session) measureIdle(ctx context.Context, w Workload, r *Result) error {
-	if err := sleep(ctx, idleDelay); err != nil {
+	if err := wait.Sleep(ctx, idleDelay); err != nil {
 		return err
 	}
-	cpu, err := s.observe(r, func() error { return sleep(ctx, w.Measure) })
+	cpu, err := s.observe(r, func() error { return wait.Sleep(ctx, w.Measure) })
 	r.IdlePercent = 100 * cpu.Seconds() / r.Seconds
 	return err
 }

@@ -11,15 +11,10 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// Standard returns the workloads with a duration that is long enough for a single round.
-// If short is set, it returns only the two saturated workloads of the bench proof.
-func Standard(short bool) []Workload {
-	return slices.DeleteFunc(Workloads(15*time.Second), func(w Workload) bool { return short && w.Name != "1k" && w.Name != "12b" })
-}
-
-// Run measures the workloads once for the bench proof, on Warren without a cluster secret and on Debian's RabbitMQ.
+// Run measures two saturated workloads once for the bench proof, on Warren without a cluster secret and on Debian's RabbitMQ.
 // If RabbitMQ is not installed, it says so on out and returns no results for it.
-func Run(ctx context.Context, out io.Writer, workloads []Workload) (warren, rabbit []Result, err error) {
+func Run(ctx context.Context, out io.Writer) (warren, rabbit []Result, err error) {
+	workloads := slices.DeleteFunc(Workloads(15*time.Second), func(w Workload) bool { return w.Name != "1k" && w.Name != "12b" })
 	warren, err = runTurn(ctx, out, Warren(IDWarren, "Warren", "", cluster.Options{}), 1, workloads)
 	if err != nil {
 		return warren, nil, err

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
+	"github.com/warrenmq/warren/test/internal/wait"
 	"github.com/warrenmq/warren/test/mqttclient"
 )
 
@@ -57,7 +58,7 @@ func (s *session) measureIdleClients(ctx context.Context, r *Result) (err error)
 	if err != nil {
 		return err
 	}
-	if err := sleep(ctx, idleDelay); err != nil {
+	if err := wait.Sleep(ctx, idleDelay); err != nil {
 		return err
 	}
 	var before Result
@@ -89,7 +90,7 @@ func (s *session) measureIdleClients(ctx context.Context, r *Result) (err error)
 	n := float64(connected)
 	growth := func() float64 { return (r.megabytes() - before.megabytes()) * 1000 / n }
 	r.Count, r.PerSec, r.CPU, r.KBPerNewConnection = int64(connected), n/r.Seconds, micros(cpu)/n, growth()
-	if err := sleep(ctx, settleDelay); err != nil {
+	if err := wait.Sleep(ctx, settleDelay); err != nil {
 		return err
 	}
 	if r.NodeRSS, err = s.meter.RSS(); err != nil {
@@ -109,7 +110,7 @@ func (s *session) measureIdleClients(ctx context.Context, r *Result) (err error)
 // and returns the first connection that it skipped.
 func dialEach(first, end int, deadline time.Time, do func(i int) error) (int, error) {
 	var claimed atomic.Int64
-	err := parallel(dialers, func(int) error {
+	err := wait.Parallel(dialers, func(int) error {
 		for deadline.IsZero() || time.Now().Before(deadline) {
 			i := first + int(claimed.Add(1)) - 1
 			if i >= end {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/test/internal/wait"
 )
 
 const (
@@ -51,7 +53,7 @@ func measureScheduling(ctx context.Context, s *session, w Workload, r *Result) e
 	}
 	s, t := v.applyTo(s), w.topology()
 	t.NoConsumer = true // the load must not wait for the delivery of every message
-	if err := errors.Join(s.declare(ctx, t), sleep(ctx, idleDelay)); err != nil {
+	if err := errors.Join(s.declare(ctx, t), wait.Sleep(ctx, idleDelay)); err != nil {
 		return err
 	}
 	before, err := s.meter.RSS()
@@ -77,7 +79,7 @@ func measureScheduling(ctx context.Context, s *session, w Workload, r *Result) e
 			return err
 		}
 		for delivered.Load() < int64(due) {
-			if err := sleep(ctx, quietInterval); err != nil {
+			if err := wait.Sleep(ctx, quietInterval); err != nil {
 				return fmt.Errorf("got %d of %d due messages: %w", delivered.Load(), due, err)
 			}
 		}
@@ -90,7 +92,7 @@ func measureScheduling(ctx context.Context, s *session, w Workload, r *Result) e
 	if err != nil {
 		return err
 	}
-	if err := sleep(ctx, settleDelay/(fullScheduleDuration/min(w.Measure, fullScheduleDuration))); err != nil {
+	if err := wait.Sleep(ctx, settleDelay/(fullScheduleDuration/min(w.Measure, fullScheduleDuration))); err != nil {
 		return err
 	}
 	atRest, err := s.meter.RSS()
@@ -115,7 +117,7 @@ func (s *session) awaitScheduled(ctx context.Context, t Topology, want int) erro
 		if err != nil || queue.Scheduled == want {
 			return err
 		}
-		if time.Now().After(deadline) || sleep(ctx, quietInterval) != nil {
+		if time.Now().After(deadline) || wait.Sleep(ctx, quietInterval) != nil {
 			return fmt.Errorf("queue %s has %d scheduled messages instead of %d", t.Queue(0), queue.Scheduled, want)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/internal/wait"
 )
 
 const (
@@ -39,7 +40,7 @@ func startSession(ctx context.Context, b Broker) (*session, error) {
 	}
 	s := &session{Cluster: c}
 	// Short-lived processes of the start must be gone before the meter lists the processes.
-	if err := sleep(ctx, 200*time.Millisecond); err != nil {
+	if err := wait.Sleep(ctx, 200*time.Millisecond); err != nil {
 		return nil, errors.Join(err, s.close())
 	}
 	s.meter = c.Processes().Meter()
@@ -67,7 +68,7 @@ func (s *session) within(ctx context.Context, limit time.Duration, do func(conte
 func (s *session) awaitQuiet(ctx context.Context, limit time.Duration) (time.Duration, error) {
 	before, err := s.meter.CPU()
 	for deadline := time.Now().Add(limit); err == nil && time.Now().Before(deadline); {
-		if err := sleep(ctx, quietInterval); err != nil {
+		if err := wait.Sleep(ctx, quietInterval); err != nil {
 			return 0, err
 		}
 		var after time.Duration
@@ -100,7 +101,7 @@ func (s *session) isolate(ctx context.Context) error {
 func (s *session) eachQueue(t Topology, first int, deadline time.Time, do func(c Client, queue int) error) (int, error) {
 	skipped := make([]int, min(declareConnections, t.Queues-first))
 	var failed atomic.Bool
-	err := parallel(len(skipped), func(i int) error {
+	err := wait.Parallel(len(skipped), func(i int) error {
 		queue := first + i
 		defer func() { skipped[i] = queue }()
 		c, err := s.Connect(t.Leader(queue))
@@ -151,7 +152,7 @@ func (s *session) delete(ctx context.Context, t Topology) error {
 func (s *session) awaitLeaders(ctx context.Context, t Topology) error {
 	for deadline := time.Now().Add(leaderLimit); ; {
 		err := s.checkLeaders(ctx, t)
-		if err == nil || time.Now().After(deadline) || sleep(ctx, 20*time.Millisecond) != nil {
+		if err == nil || time.Now().After(deadline) || wait.Sleep(ctx, 20*time.Millisecond) != nil {
 			return err
 		}
 	}
@@ -175,4 +176,8 @@ func (s *session) checkLeaders(ctx context.Context, t Topology) error {
 		}
 	}
 	return nil
+}
+
+func closeAll(clients []Messenger) error {
+	return wait.Parallel(len(clients), func(i int) error { return clients[i].Close() })
 }

@@ -15,6 +15,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/internal/wait"
 )
 
 const (
@@ -105,7 +106,7 @@ func (q quota) withFlood(ctx context.Context, n *cluster.Node, vhost string, do 
 		return fmt.Errorf("start the flood: %w", err)
 	}
 	for deadline := time.Now().Add(holdLimit); ; {
-		err := f.checkHeld(q, func() error { return sleep(ctx, holdInterval) })
+		err := f.checkHeld(q, func() error { return wait.Sleep(ctx, holdInterval) })
 		if err == nil {
 			return f.checkHeld(q, do)
 		}

@@ -10,7 +10,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/cmd/control"
+	"github.com/warrenmq/warren/test/internal/wait"
 )
 
 const (
@@ -21,12 +22,12 @@ const (
 	txMessages = 2 * txWorkers * txPrefetch
 )
 
-func withinGroup(a, b cluster.QueueStatus) bool  { return a.Group == b.Group }
-func acrossGroups(a, b cluster.QueueStatus) bool { return a.Leader != b.Leader }
+func withinGroup(a, b control.Queue) bool  { return a.Group == b.Group }
+func acrossGroups(a, b control.Queue) bool { return a.Leader != b.Leader }
 
 // transactions measures workers that move messages back and forth between two queues, whose placement must satisfy placed.
 // Each body begins with the number of times that the message has been moved.
-func transactions(placed func(a, b cluster.QueueStatus) bool) measureFunc {
+func transactions(placed func(a, b control.Queue) bool) measureFunc {
 	return func(ctx context.Context, s *session, w Workload, r *Result) error {
 		t := w.topology()
 		if err := s.declare(ctx, t); err != nil {
@@ -44,7 +45,7 @@ func transactions(placed func(a, b cluster.QueueStatus) bool) measureFunc {
 		move := func(duration time.Duration) error {
 			ctx, cancel := context.WithTimeout(ctx, duration)
 			defer cancel()
-			return parallel(txWorkers, func(i int) error {
+			return wait.Parallel(txWorkers, func(i int) error {
 				return s.withChannel(t.Leader(pair[i%2]), func(ch *amqp.Channel) error {
 					return moveMessages(ctx, ch, queues[i%2], queues[1-i%2], &commits)
 				})
@@ -73,12 +74,12 @@ func transactions(placed func(a, b cluster.QueueStatus) bool) measureFunc {
 }
 
 // findPair returns two of a topology's queues whose placement satisfies placed.
-func (s *session) findPair(ctx context.Context, t Topology, placed func(a, b cluster.QueueStatus) bool) ([2]int, error) {
+func (s *session) findPair(ctx context.Context, t Topology, placed func(a, b control.Queue) bool) ([2]int, error) {
 	status, err := s.Processes().Nodes[0].Status(ctx)
 	if err != nil {
 		return [2]int{}, err
 	}
-	byName := map[string]cluster.QueueStatus{}
+	byName := map[string]control.Queue{}
 	for _, q := range status.Queues {
 		byName[q.Name] = q
 	}
@@ -136,7 +137,7 @@ func moveMessages(ctx context.Context, ch *amqp.Channel, from, to string, commit
 func checkMoves(ctx context.Context, ch *amqp.Channel, queues [2]string, commits int64) error {
 	seen, moves := map[string]bool{}, int64(0)
 	for len(seen) < txMessages { // prefetched messages may still be on their way back to the queues
-		if err := sleep(ctx, quietInterval); err != nil {
+		if err := wait.Sleep(ctx, quietInterval); err != nil {
 			return fmt.Errorf("found %d of %d messages: %w", len(seen), txMessages, err)
 		}
 		for _, queue := range queues {

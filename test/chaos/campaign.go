@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/test/chaos/history"
 	"github.com/warrenmq/warren/test/chaos/testbed"
 	"github.com/warrenmq/warren/test/chaos/workload"
+	"github.com/warrenmq/warren/test/internal/wait"
 )
 
 const (
@@ -125,7 +126,7 @@ func (c *campaign) injectFaults(ctx context.Context, cfg Config, seams *seamRoun
 	}
 	end := c.rec.Now() + cfg.Duration
 	for planned := range plan(cfg.Seed, cfg.Nodes, kinds) {
-		if err := sleep(ctx, quietPeriod); err != nil || c.rec.Now() >= end {
+		if err := wait.Sleep(ctx, quietPeriod); err != nil || c.rec.Now() >= end {
 			return err
 		}
 		if err := seams.advance(ctx); err != nil {
@@ -267,17 +268,8 @@ func poll(ctx context.Context, limit time.Duration, try func() error) error {
 		if err := try(); err == nil || time.Now().After(deadline) {
 			return err
 		}
-		if err := sleep(ctx, pollPeriod); err != nil {
+		if err := wait.Sleep(ctx, pollPeriod); err != nil {
 			return err
 		}
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }

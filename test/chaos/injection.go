@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/test/chaos/history"
 	"github.com/warrenmq/warren/test/chaos/testbed"
+	"github.com/warrenmq/warren/test/internal/wait"
 )
 
 // injection carries out one fault as a series of steps. After the first step that fails,
@@ -65,7 +66,7 @@ func (f *injection) outage(nodes ...int) { f.record(history.Event{Type: history.
 func (f *injection) heal() { f.record(history.Event{Type: history.Heal}) }
 
 func (f *injection) wait(d time.Duration) {
-	f.step(func(ctx context.Context) error { return sleep(ctx, d) })
+	f.step(func(ctx context.Context) error { return wait.Sleep(ctx, d) })
 }
 
 func (f *injection) start(nodes ...int) { f.each((*testbed.Node).Start, nodes...) }

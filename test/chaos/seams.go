@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/test/chaos/workload"
+	"github.com/warrenmq/warren/test/internal/wait"
 )
 
 const (
@@ -38,7 +39,7 @@ func (s *seamRounds) advance(ctx context.Context) (err error) {
 		return err
 	}
 	s.began = time.Now()
-	return sleep(ctx, roundWarmUp)
+	return wait.Sleep(ctx, roundWarmUp)
 }
 
 // finish audits the current round, if there is one.

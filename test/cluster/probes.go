@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/test/httpcall"
+	"github.com/warrenmq/warren/test/internal/wait"
 )
 
 // Well is the response of a passing probe.
@@ -15,19 +16,12 @@ const Well = "200 OK: ok"
 
 // AwaitProbe waits until the named probe ("live", "ready" or "startup") responds with want.
 func (n *Node) AwaitProbe(ctx context.Context, name, want string) error {
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		got := n.Probe(ctx, name)
-		if got == want {
-			return nil
+	return wait.Poll(ctx, 100*time.Millisecond, func() error {
+		if got := n.Probe(ctx, name); got != want {
+			return fmt.Errorf("the %s probe of %s returned %s, want %s", name, n.Name, got, want)
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return fmt.Errorf("%s of %s is answered %s, want %s", name, n.Name, got, want)
-		}
-	}
+		return nil
+	})
 }
 
 // Probe returns a probe's response, or the error text if the request fails.

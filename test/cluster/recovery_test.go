@@ -13,6 +13,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/cmd/control"
 )
 
 // Two of three nodes are lost permanently. The first loss costs a queue its majority, and the second costs the cluster
@@ -142,8 +144,8 @@ func (n *Node) holds(ctx context.Context, t *testing.T, queue string) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	q := s.Queues[slices.IndexFunc(s.Queues, func(q QueueStatus) bool { return q.Name == queue })]
-	g := s.Groups[slices.IndexFunc(s.Groups, func(g GroupStatus) bool { return g.ID == q.Group })]
+	q := s.Queues[slices.IndexFunc(s.Queues, func(q control.Queue) bool { return q.Name == queue })]
+	g := s.Groups[slices.IndexFunc(s.Groups, func(g control.Group) bool { return g.ID == q.Group })]
 	return slices.Contains(g.Replicas, s.ID)
 }
 

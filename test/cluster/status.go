@@ -8,62 +8,12 @@ import (
 	"net/http"
 	"path/filepath"
 
+	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/test/httpcall"
 )
 
 // Status is a node's view of itself and the cluster.
-type Status struct {
-	Name      string        `json:"name"`
-	ID        string        `json:"id"`
-	Epoch     uint64        `json:"epoch"`
-	ClusterID string        `json:"cluster_id"`
-	Level     uint64        `json:"level"`
-	Known     uint64        `json:"known"`
-	Ready     bool          `json:"ready"`
-	AMQP      string        `json:"amqp"`
-	Meta      MetaStatus    `json:"meta"`
-	Nodes     []NodeStatus  `json:"nodes"`
-	Groups    []GroupStatus `json:"groups"`
-	Queues    []QueueStatus `json:"queues"`
-}
-
-// MetaStatus holds the meta group's leader and voters, by ServerID.
-type MetaStatus struct {
-	Leader    string   `json:"leader"`
-	Voters    []string `json:"voters"`
-	NonVoters []string `json:"non_voters"`
-}
-
-// NodeStatus is a node as another one sees it.
-type NodeStatus struct {
-	ID    string `json:"id"`
-	Name  string `json:"name"`
-	AMQP  string `json:"amqp"`
-	Alive bool   `json:"alive"`
-	Level uint64 `json:"level"`
-}
-
-// GroupStatus is a queue group.
-type GroupStatus struct {
-	ID        uint64   `json:"id"`
-	Leader    string   `json:"leader"`
-	Replicas  []string `json:"replicas"`
-	Target    []string `json:"target"`
-	Preferred string   `json:"preferred"`
-	Size      int      `json:"size"`
-	Applied   uint64   `json:"applied"`
-	Level     uint64   `json:"level"`
-}
-
-// QueueStatus describes a queue and its queue group or home node.
-type QueueStatus struct {
-	VHost  string `json:"vhost"`
-	Name   string `json:"name"`
-	ID     uint64 `json:"id"`
-	Group  uint64 `json:"group"`
-	Home   string `json:"home"`
-	Leader string `json:"leader"`
-}
+type Status = control.Status
 
 // Status fetches the node's status over its control socket.
 func (n *Node) Status(ctx context.Context) (Status, error) {

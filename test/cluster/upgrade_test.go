@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/level"
+	"github.com/warrenmq/warren/cmd/control"
 	"github.com/warrenmq/warren/test/proof/traffic"
 )
 
@@ -142,7 +143,7 @@ func (u *upgrade) stays(ctx context.Context, knows ...uint64) {
 				u.t.Fatalf("%s sees level %d of %d nodes", s.Name, s.Level, len(s.Nodes))
 			}
 			for i, n := range u.Nodes {
-				at := slices.IndexFunc(s.Nodes, func(other NodeStatus) bool { return other.Name == n.Name })
+				at := slices.IndexFunc(s.Nodes, func(other control.Member) bool { return other.Name == n.Name })
 				if at < 0 || s.Nodes[at].Level != knows[i] {
 					return fmt.Sprintf("%s: %+v, want levels %v", s.Name, s.Nodes, knows)
 				}

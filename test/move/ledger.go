@@ -9,6 +9,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/test/internal/wait"
 )
 
 const (
@@ -110,19 +112,12 @@ func (l *Ledger) start(b *Broker, vhost string, session func(context.Context, *a
 			l.mu.Lock()
 			l.lastErr = err
 			l.mu.Unlock()
-			pause(ctx, pollInterval)
+			wait.Sleep(ctx, pollInterval)
 		}
 	})
 	stop = func() { cancel(); running.Wait() }
 	l.t.Cleanup(stop)
 	return stop
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 // publish sends a batch and waits for its confirms, until next returns 0.
@@ -154,7 +149,7 @@ func (l *Ledger) publish(ctx context.Context, ch *amqp.Channel, r Route, next fu
 				l.confirm(first + i)
 			}
 		}
-		pause(ctx, interval-time.Since(began))
+		wait.Sleep(ctx, interval-time.Since(began))
 	}
 	return nil
 }
@@ -200,7 +195,7 @@ func (l *Ledger) Await(done func(Counts) bool) Counts {
 	l.t.Helper()
 	last, changed := l.Counts(), time.Now()
 	for !done(last) {
-		pause(l.t.Context(), pollInterval/10)
+		wait.Sleep(l.t.Context(), pollInterval/10)
 		if now := l.Counts(); now != last {
 			last, changed = now, time.Now()
 		} else if time.Since(changed) > patience {

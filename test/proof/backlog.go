@@ -32,7 +32,7 @@ func backlog(ctx context.Context, r *run) error {
 		if err := declare(ctx, w.Nodes[0], b.queue); err != nil {
 			return err
 		}
-		idle, err := b.memory()
+		idle, err := eachNode(b.w, rss)
 		if err != nil {
 			return err
 		}
@@ -40,7 +40,7 @@ func backlog(ctx context.Context, r *run) error {
 		if err != nil {
 			return err
 		}
-		disk, err := b.disk()
+		disk, err := eachNode(b.w, (*cluster.Node).Disk)
 		if err != nil {
 			return err
 		}
@@ -114,33 +114,13 @@ func (b *deep) small(ctx context.Context) (rates []float64, err error) {
 	return rates, nil
 }
 
-func (b *deep) memory() ([]int64, error) {
-	return eachNode(b.w, func(n *cluster.Node) (int64, error) {
-		u, err := n.Usage()
-		return u.RSS, err
-	})
-}
-
-func (b *deep) disk() ([]int64, error) { return eachNode(b.w, (*cluster.Node).Disk) }
-
-func eachNode(w *cluster.Warren, measure func(*cluster.Node) (int64, error)) ([]int64, error) {
-	all := make([]int64, len(w.Nodes))
-	for i, n := range w.Nodes {
-		var err error
-		if all[i], err = measure(n); err != nil {
-			return nil, err
-		}
-	}
-	return all, nil
-}
-
 // holds judges what the backlog costs each node.
 func (b *deep) holds(r *run, idle, before []int64, count int) error {
-	memory, err := b.memory()
+	memory, err := eachNode(b.w, rss)
 	if err != nil {
 		return err
 	}
-	disk, err := b.disk()
+	disk, err := eachNode(b.w, (*cluster.Node).Disk)
 	if err != nil {
 		return err
 	}
@@ -195,7 +175,7 @@ func (b *deep) restarts(ctx context.Context, r *run) error {
 
 // turn takes the first message of the backlog through a node, and publishes one in its stead.
 func (b *deep) turn(ctx context.Context, n *cluster.Node) error {
-	c, ch, err := b.on(ctx, n)
+	c, ch, err := openChannel(ctx, n.AMQP, pumpHeartbeat)
 	if err != nil {
 		return err
 	}

@@ -19,7 +19,7 @@ const (
 // benchmark measures Warren and RabbitMQ in one run and holds Warren to what
 // its design promises over it.
 func benchmark(ctx context.Context, r *run) error {
-	warren, rabbit, err := bench.Run(ctx, r.out, bench.Standard(true))
+	warren, rabbit, err := bench.Run(ctx, r.out)
 	if err != nil {
 		return err
 	}

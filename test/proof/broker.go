@@ -16,13 +16,16 @@ import (
 // startLimit is how long a cluster may take from the first process to serving.
 const startLimit = 30 * time.Second
 
-// withCluster runs do on a fresh cluster and says where its logs are when it fails.
-func withCluster(ctx context.Context, r *run, o cluster.Options, do func(*cluster.Warren) error) (err error) {
-	starting, cancel := context.WithTimeout(ctx, startLimit)
-	defer cancel()
-	w, err := cluster.Run(starting, o)
+// withCluster calls do with a new cluster, and fails if a node has panicked.
+func withCluster(ctx context.Context, r *run, o cluster.Options, do func(*cluster.Warren) error) error {
+	return withDisks(ctx, r, o, nil, func(w *cluster.Warren, _ []*disk) error { return do(w) })
+}
+
+// withDisks is like withCluster, but gives the first nodes their own file systems of these sizes.
+func withDisks(ctx context.Context, r *run, o cluster.Options, sizes []string, do func(*cluster.Warren, []*disk) error) (err error) {
+	w, err := cluster.New(o)
 	if err != nil {
-		return fmt.Errorf("start of the cluster: %w", err)
+		return fmt.Errorf("create the cluster: %w", err)
 	}
 	defer func() {
 		if err != nil && r.keep {
@@ -31,7 +34,19 @@ func withCluster(ctx context.Context, r *run, o cluster.Options, do func(*cluste
 		}
 		err = errors.Join(err, w.Close())
 	}()
-	if err := do(w); err != nil {
+	var disks []*disk
+	for i, size := range sizes {
+		d, mountErr := mount(ctx, w.Nodes[i].Dir, size)
+		if mountErr != nil {
+			return mountErr
+		}
+		defer func() { err = errors.Join(err, w.Nodes[i].Kill(), d.unmount()) }()
+		disks = append(disks, d)
+	}
+	if err := limited(ctx, startLimit, w.Serve); err != nil {
+		return fmt.Errorf("start the cluster: %w", err)
+	}
+	if err := do(w, disks); err != nil {
 		return err
 	}
 	return panicked(w.Nodes)
@@ -49,18 +64,41 @@ func panicked(nodes []*cluster.Node) error {
 	return nil
 }
 
-// onChannel connects, runs do and disconnects.
+// onChannel calls do with a channel whose connection has the shortest heartbeat.
 func onChannel(ctx context.Context, addr string, do func(*amqp.Channel) error) error {
-	c, err := traffic.Dial(ctx, addr)
+	return withChannel(ctx, addr, time.Second, do)
+}
+
+// withChannel calls do with a channel on a new connection. It drops the connection afterward, or when ctx ends.
+func withChannel(ctx context.Context, addr string, heartbeat time.Duration, do func(*amqp.Channel) error) error {
+	c, ch, err := openChannel(ctx, addr, heartbeat)
 	if err != nil {
 		return err
 	}
 	defer c.Drop()
+	defer context.AfterFunc(ctx, c.Drop)()
+	return do(ch)
+}
+
+func openChannel(ctx context.Context, addr string, heartbeat time.Duration) (*traffic.Conn, *amqp.Channel, error) {
+	c, err := traffic.DialPatient(ctx, addr, heartbeat)
+	if err != nil {
+		return nil, nil, err
+	}
 	ch, err := c.Channel()
 	if err != nil {
-		return fmt.Errorf("channel on %s: %w", addr, err)
+		c.Drop()
+		return nil, nil, fmt.Errorf("open a channel on %s: %w", addr, err)
 	}
-	return do(ch)
+	return c, ch, nil
+}
+
+// startNode starts a node and waits until it serves clients.
+func startNode(ctx context.Context, n *cluster.Node) error {
+	if err := n.Start(); err != nil {
+		return err
+	}
+	return n.AwaitReady(ctx)
 }
 
 // declare declares a durable queue through a node.
@@ -96,19 +134,13 @@ const emptyLimit = 10 * time.Second
 // empty waits until a queue that is consumed has no message ready, as a node tells it. What was
 // published last arrives after its publisher has gone.
 func empty(ctx context.Context, n *cluster.Node, queue string) error {
-	again := time.NewTicker(100 * time.Millisecond)
-	defer again.Stop()
-	for limit := time.After(emptyLimit); ; {
+	for deadline := time.Now().Add(emptyLimit); ; time.Sleep(100 * time.Millisecond) {
 		left, err := ready(ctx, n, queue)
 		if err != nil || left == 0 {
 			return err
 		}
-		select {
-		case <-again.C:
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-limit:
-			return fmt.Errorf("%d messages are left in %s as %s tells it", left, queue, n.Name)
+		if time.Now().After(deadline) {
+			return fmt.Errorf("%s reports %d messages left in %s", n.Name, left, queue)
 		}
 	}
 }

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -51,11 +49,11 @@ func churn(ctx context.Context, r *run) error {
 			return err
 		}
 		p.ahead = make(chan struct{}, churnWindow) // or a consumer that falls behind leaves more alive than is reckoned with
-		disks := watchDisks(ctx, w)
+		disks := watchPeaks(ctx, w, churnLook, (*cluster.Node).Disk)
 		begin := time.Now()
 		moved := int64(0)
 		for moved < int64(gib)<<30 && time.Since(begin) < churnTime {
-			if err := flow(ctx, w, p, churnChunk/churnBody); err != nil {
+			if err := through(ctx, w.Nodes[1], w.Nodes[2], p, churnChunk/churnBody); err != nil {
 				disks.stop()
 				return err
 			}
@@ -70,7 +68,7 @@ func churn(ctx context.Context, r *run) error {
 		r.printf("%d GiB through the queue in %.0f s, behind one message that is not acknowledged; leaders changed %d times, %d messages were flagged",
 			moved>>30, took.Seconds(), p.changes(), p.flagged)
 		for i, n := range w.Nodes {
-			most := disks.most[i].Load()
+			most := disks.highest()[i]
 			r.printf("%s: at most %d MiB in its data folder (limit %d MiB)", n.Name, most>>20, limit>>20)
 			if most > limit {
 				err = errors.Join(err, fmt.Errorf("%s had %d MiB on disk", n.Name, most>>20))
@@ -85,7 +83,7 @@ func stuck(ctx context.Context, n *cluster.Node, p *pump) (release func() error,
 	if err := p.fill(ctx, n, 1); err != nil {
 		return nil, err
 	}
-	c, ch, err := p.on(ctx, n)
+	c, ch, err := openChannel(ctx, n.AMQP, pumpHeartbeat)
 	if err != nil {
 		return nil, err
 	}
@@ -112,63 +110,4 @@ func noneLeft(ch *amqp.Channel, queue string) error {
 		return fmt.Errorf("%d messages are left", left)
 	}
 	return nil
-}
-
-// flow publishes count messages through one node and takes them through another.
-func flow(ctx context.Context, w *cluster.Warren, p *pump, count int) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	errs := make([]error, 2)
-	var both sync.WaitGroup
-	both.Go(func() {
-		if errs[0] = p.fill(ctx, w.Nodes[1], count); errs[0] != nil {
-			cancel()
-		}
-	})
-	both.Go(func() {
-		if errs[1] = p.drain(ctx, w.Nodes[2], count); errs[1] != nil {
-			cancel()
-		}
-	})
-	both.Wait()
-	return errors.Join(errs...)
-}
-
-// diskWatch keeps the most that each node's data folder held.
-type diskWatch struct {
-	most   []atomic.Int64
-	cancel context.CancelFunc
-	ended  chan error
-}
-
-func watchDisks(ctx context.Context, w *cluster.Warren) *diskWatch {
-	ctx, cancel := context.WithCancel(ctx)
-	d := &diskWatch{most: make([]atomic.Int64, len(w.Nodes)), cancel: cancel, ended: make(chan error, 1)}
-	go func() { d.ended <- d.run(ctx, w) }()
-	return d
-}
-
-func (d *diskWatch) run(ctx context.Context, w *cluster.Warren) error {
-	look := time.NewTicker(churnLook)
-	defer look.Stop()
-	for {
-		now, err := eachNode(w, (*cluster.Node).Disk)
-		if err != nil {
-			return err
-		}
-		for i := range now {
-			d.most[i].Store(max(d.most[i].Load(), now[i]))
-		}
-		select {
-		case <-look.C:
-		case <-ctx.Done():
-			return nil
-		}
-	}
-}
-
-// stop ends the watch.
-func (d *diskWatch) stop() error {
-	d.cancel()
-	return <-d.ended
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -237,11 +238,9 @@ func gather(ctx context.Context, d dialer, size, hands int) (crowd, error) {
 		})
 	}
 	all.Wait()
-	for _, err := range errs {
-		if err != nil {
-			c.leave()
-			return nil, err
-		}
+	if err := cmp.Or(errs...); err != nil {
+		c.leave()
+		return nil, err
 	}
 	return c, nil
 }
@@ -309,10 +308,7 @@ func useTLS(ctx context.Context, n *cluster.Node, dir string) (address string, e
 		return "", err
 	}
 	n.Use("--tls-listen", address, "--tls-cert", cert, "--tls-key", key)
-	if err := n.Start(); err != nil {
-		return "", err
-	}
-	return address, n.AwaitReady(ctx)
+	return address, startNode(ctx, n)
 }
 
 // writePair writes a certificate that has signed itself, and its key.

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -70,7 +69,8 @@ func corruption(ctx context.Context, r *run) error {
 			failed = append(failed, fmt.Errorf("%s: %w", d, err))
 		}
 	}
-	return errors.Join(append(failed, hung(ctx, r))...)
+	err := withDisks(ctx, r, cluster.Options{}, []string{hungDisk}, func(w *cluster.Warren, d []*disk) error { return hung(ctx, r, w, d[0]) })
+	return errors.Join(append(failed, err)...)
 }
 
 // rotten flips one bit in a segment of a node's log: nothing wrong is delivered, nothing is
@@ -239,47 +239,25 @@ func mended(ctx context.Context, r *run, w *cluster.Warren, n *cluster.Node, p *
 func figure(ctx context.Context, n *cluster.Node, family string) (sum float64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.Metrics+"/metrics", nil)
+	text, err := asked(ctx, http.MethodGet, "http://"+n.Metrics+"/metrics", nil)
 	if err != nil {
 		return 0, fmt.Errorf("metrics of %s: %w", n.Name, err)
 	}
-	answer, err := http.DefaultClient.Do(r)
-	if err != nil {
-		return 0, fmt.Errorf("metrics of %s: %w", n.Name, err)
-	}
-	defer answer.Body.Close()
-	lines := bufio.NewScanner(answer.Body)
-	for lines.Scan() {
-		if series, value, ok := strings.Cut(lines.Text(), " "); ok && strings.HasPrefix(series+"{", family+"{") {
+	for line := range strings.SplitSeq(string(text), "\n") {
+		if series, value, ok := strings.Cut(line, " "); ok && strings.HasPrefix(series+"{", family+"{") {
 			n, err := strconv.ParseFloat(value, 64)
 			if err != nil {
-				return 0, fmt.Errorf("%s: %w", lines.Text(), err)
+				return 0, fmt.Errorf("%s: %w", line, err)
 			}
 			sum += n
 		}
 	}
-	return sum, lines.Err()
+	return sum, nil
 }
 
 // hung freezes the file system of the node that leads a queue: another leads soon.
-func hung(ctx context.Context, r *run) (err error) {
-	w, err := cluster.New(cluster.Options{})
-	if err != nil {
-		return fmt.Errorf("make the cluster: %w", err)
-	}
-	defer func() { err = errors.Join(err, w.Close()) }()
+func hung(ctx context.Context, r *run, w *cluster.Warren, disk *disk) (err error) {
 	n := w.Nodes[0]
-	disk, err := mount(ctx, n.Dir, hungDisk)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(n.Kill(), disk.unmount(), err) }()
-	err = limited(ctx, startLimit, func(ctx context.Context) error {
-		return errors.Join(w.Start(ctx), w.AwaitWhole(ctx), w.AwaitHome(ctx))
-	})
-	if err != nil {
-		return fmt.Errorf("start of the cluster: %w", err)
-	}
 	if err := declare(ctx, n, "hung"); err != nil { // led where it is declared
 		return err
 	}
@@ -306,7 +284,6 @@ func hung(ctx context.Context, r *run) (err error) {
 	if gap > hungLimit {
 		return fmt.Errorf("%.1f s without a confirm", gap.Seconds())
 	}
-	load.stop()
 	return nil
 }
 

@@ -2,13 +2,13 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"sync"
 	"time"
 
+	amqp "github.com/rabbitmq/amqp091-go"
+
 	"github.com/warrenmq/warren/test/cluster"
-	"github.com/warrenmq/warren/test/proof/traffic"
+	"github.com/warrenmq/warren/test/internal/wait"
 )
 
 const (
@@ -89,29 +89,17 @@ func churnDefinitions(ctx context.Context, r *run) error {
 
 // redeclare declares and deletes count queues, through all nodes.
 func redeclare(ctx context.Context, w *cluster.Warren, prefix string, count int) error {
-	errs := make([]error, redeclarers)
-	var all sync.WaitGroup
-	for i := range redeclarers {
-		all.Go(func() {
-			c, err := traffic.DialPatient(ctx, w.Nodes[i%len(w.Nodes)].AMQP, pumpHeartbeat)
-			if err != nil {
-				errs[i] = err
-				return
-			}
-			defer c.Drop()
-			defer context.AfterFunc(ctx, c.Drop)()
-			ch, err := c.Channel()
+	return wait.Parallel(redeclarers, func(i int) error {
+		return withChannel(ctx, w.Nodes[i%len(w.Nodes)].AMQP, pumpHeartbeat, func(ch *amqp.Channel) (err error) {
 			for n := i; n < count && err == nil; n += redeclarers {
 				name := fmt.Sprintf("%s.%d", prefix, n)
 				if _, err = ch.QueueDeclare(name, true, false, false, false, nil); err == nil {
 					_, err = ch.QueueDelete(name, false, false, false)
 				}
 			}
-			errs[i] = err
+			return err
 		})
-	}
-	all.Wait()
-	return errors.Join(errs...)
+	})
 }
 
 // use sends messages through every group of the cluster; empty queues are left.
@@ -149,13 +137,9 @@ func use(ctx context.Context, w *cluster.Warren) error {
 func calm(ctx context.Context, w *cluster.Warren) ([]footprint, error) {
 	ctx, cancel := context.WithTimeout(ctx, calmWithin)
 	defer cancel()
-	look := time.NewTicker(calmLook)
-	defer look.Stop()
 	last, err := collected(ctx, w)
 	for err == nil {
-		select {
-		case <-look.C:
-		case <-ctx.Done():
+		if wait.Sleep(ctx, calmLook) != nil {
 			return nil, fmt.Errorf("the nodes do not come to rest: %w", ctx.Err())
 		}
 		var now []footprint
@@ -226,37 +210,25 @@ func unchanged(ctx context.Context, r *run, w *cluster.Warren, before []footprin
 	if r.short {
 		holds = footprint.holdsUnfilled
 	}
-	look := time.NewTicker(calmLook)
-	defer look.Stop()
-	var now []footprint
-	for {
-		next, err := collected(ctx, w)
-		if err != nil && (now == nil || ctx.Err() == nil) {
+	var last []footprint
+	err := wait.Poll(ctx, calmLook, func() error {
+		now, err := collected(ctx, w)
+		if err != nil {
+			cancel()
 			return err
-		} else if err == nil {
-			now = next
 		}
-		grown := ""
+		last = now
 		for i, n := range w.Nodes {
 			if !holds(before[i], now[i]) {
-				grown = n.Name
+				return fmt.Errorf("%s has grown by more than %.0f %%", n.Name, 100*(growth-1))
 			}
-		}
-		if grown != "" && ctx.Err() == nil {
-			select {
-			case <-look.C:
-			case <-ctx.Done():
-			}
-			continue
-		}
-		for i, n := range w.Nodes {
-			r.printf("%s: %s", n.Name, before[i].changes(now[i]))
-		}
-		if grown != "" {
-			return fmt.Errorf("%s has grown by more than %.0f %%", grown, 100*(growth-1))
 		}
 		return nil
+	})
+	for i := range last {
+		r.printf("%s: %s", w.Nodes[i].Name, before[i].changes(last[i]))
 	}
+	return err
 }
 
 // holds tells whether now is within the bounds of growth. The system may take idle pages of the program away

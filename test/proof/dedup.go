@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strconv"
 	"sync/atomic"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/internal/wait"
 )
 
 const (
@@ -29,11 +31,9 @@ type dedupRun struct {
 
 // dedup publishes numbered messages to a deduplicating queue while its leader is killed, and then
 // counts the stored copies of each. The window holds all IDs, so any of them may be sent again.
+// It does not use the workload of test/chaos, whose history of a million messages would take gigabytes.
 func dedup(ctx context.Context, r *run) error {
-	total := 1_000_000
-	if r.short {
-		total = 50_000
-	}
+	total := r.size(1_000_000, 50_000, 1_000_000)
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
 		args := amqp.Table{"x-message-deduplication": true, "x-cache-size": total, "x-cache-ttl": time.Hour.Milliseconds()}
 		if err := declareWith(ctx, w.Nodes[0], dedupQueue, args); err != nil {
@@ -81,7 +81,10 @@ func (d *dedupRun) publish(ctx context.Context, publisher int) error {
 		if err := ch.Confirm(false); err != nil {
 			return err
 		}
-		for done < d.share && waitUntil(ctx, began.Add(d.duration*time.Duration(done)/time.Duration(d.share))) {
+		for done < d.share {
+			if err := wait.Sleep(ctx, d.duration*time.Duration(done)/time.Duration(d.share)-time.Since(began)); err != nil {
+				return err
+			}
 			size := min(dedupBatch, d.share-done)
 			var confirms []*amqp.DeferredConfirmation
 			for i := range size + size/10 {
@@ -109,4 +112,53 @@ func (d *dedupRun) publish(ctx context.Context, publisher int) error {
 		}
 		return nil
 	})
+}
+
+// roam calls use with a channel on one node after another, until use succeeds or ctx ends.
+func roam(ctx context.Context, addrs []string, first int, use func(*amqp.Channel) error) error {
+	return wait.Poll(ctx, 50*time.Millisecond, func() error {
+		first++
+		return withChannel(ctx, addrs[first%len(addrs)], patientHeartbeat, use)
+	})
+}
+
+// consumeAll consumes a queue of a healthy cluster until it has been empty for two seconds in a row.
+func consumeAll(ctx context.Context, n *cluster.Node, queue string, each func(amqp.Delivery)) error {
+	return withChannel(ctx, n.AMQP, patientHeartbeat, func(ch *amqp.Channel) error {
+		if err := ch.Qos(2000, 0, false); err != nil {
+			return err
+		}
+		deliveries, err := ch.Consume(queue, "proof", false, false, false, false, nil)
+		for idle := 0; err == nil && idle < 2; {
+			select {
+			case d, ok := <-deliveries:
+				if !ok {
+					return fmt.Errorf("the consumer of %s was closed", queue)
+				}
+				each(d)
+				idle, err = 0, d.Ack(false)
+			case <-time.After(time.Second):
+				var q amqp.Queue
+				if q, err = ch.QueueDeclarePassive(queue, true, false, false, false, nil); q.Messages == 0 && q.Consumers == 1 {
+					idle++
+				}
+			}
+		}
+		return err
+	})
+}
+
+// numbered returns a persistent message whose body and message ID are its number.
+func numbered(n int) amqp.Publishing {
+	id := strconv.Itoa(n)
+	return amqp.Publishing{DeliveryMode: amqp.Persistent, MessageId: id, Body: []byte(id)}
+}
+
+// numberOf returns the number of a numbered message, or -1 for any other message.
+func numberOf(d amqp.Delivery) int {
+	n, err := strconv.Atoi(string(d.Body))
+	if err != nil || d.MessageId != string(d.Body) {
+		return -1
+	}
+	return n
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/internal/wait"
 	"github.com/warrenmq/warren/test/proof/traffic"
 )
 
@@ -35,94 +36,57 @@ const (
 // fullRun is a cluster whose first node has a small disk.
 type fullRun struct {
 	*run
-	w     *cluster.Warren
-	disk  *disk
-	lanes []*lane
+	w    *cluster.Warren
+	disk *disk
+	lanes
 }
 
 // diskfull lets the disk of one node run short, then full, then all of them run short.
-func diskfull(ctx context.Context, r *run) (err error) {
-	w, err := cluster.New(cluster.Options{})
-	if err != nil {
-		return fmt.Errorf("make the cluster: %w", err)
-	}
-	defer func() {
-		if err != nil && r.keep {
-			w.Keep()
-			r.printf("logs are in %s", w.Dir)
+func diskfull(ctx context.Context, r *run) error {
+	return withDisks(ctx, r, cluster.Options{}, []string{smallDisk, smallDisk, smallDisk}, func(w *cluster.Warren, disks []*disk) error {
+		f := &fullRun{run: r, w: w, disk: disks[0]}
+		defer f.stop()
+		for i, at := range w.Nodes { // a queue led by each, whose publisher is at the next
+			if err := f.open(ctx, at, fmt.Sprintf("disk-%d", i+1), i+1); err != nil {
+				return err
+			}
 		}
-		err = errors.Join(err, w.Close())
-	}()
-	var disks []*disk
-	for _, n := range w.Nodes {
-		d, err := mount(ctx, n.Dir, smallDisk)
-		if err != nil {
+		for range r.size(3, 1, 1) {
+			if err := f.short(ctx); err != nil {
+				return err
+			}
+			if err := f.full(ctx); err != nil {
+				return err
+			}
+		}
+		if err := f.allShort(ctx); err != nil {
 			return err
 		}
-		defer func() { err = errors.Join(err, n.Kill(), d.unmount()) }()
-		disks = append(disks, d)
-	}
-	err = limited(ctx, startLimit, func(ctx context.Context) error {
-		return errors.Join(w.Start(ctx), w.AwaitWhole(ctx), w.AwaitHome(ctx))
-	})
-	if err != nil {
-		return fmt.Errorf("start of the cluster: %w", err)
-	}
-	f := &fullRun{run: r, w: w, disk: disks[0]}
-	defer func() {
+		if !r.short {
+			if err := f.piled(ctx); err != nil {
+				return err
+			}
+		}
 		for _, l := range f.lanes {
-			l.publishing.stop()
-			l.consuming.stop()
+			if err := l.drain(ctx, r, w); err != nil {
+				return err
+			}
 		}
-	}()
-	for i, at := range w.Nodes { // a queue led by each, whose publisher is at the next
-		if err := f.open(ctx, at, fmt.Sprintf("disk-%d", i+1), i+1); err != nil {
-			return err
-		}
-	}
-	for range r.size(3, 1, 1) {
-		if err := f.short(ctx); err != nil {
-			return err
-		}
-		if err := f.full(ctx); err != nil {
-			return err
-		}
-	}
-	if err := f.allShort(ctx); err != nil {
-		return err
-	}
-	if !r.short {
-		if err := f.piled(ctx); err != nil {
-			return err
-		}
-	}
-	for _, l := range f.lanes {
-		l.publishing.stop()
-		if err := limited(ctx, drainLimit, l.ledger.AllDelivered); err != nil {
-			return err
-		}
-		if err := l.ledger.Settled(); err != nil {
-			return fmt.Errorf("%s: %w", l.queue, err)
-		}
-		r.printf("%s: %d messages confirmed, all of them delivered", l.queue, l.ledger.Count().Confirmed)
-	}
-	return panicked(w.Nodes)
+		return nil
+	})
 }
 
 // open begins the traffic of one queue.
 func (f *fullRun) open(ctx context.Context, at *cluster.Node, queue string, shift int) error {
-	if err := declare(ctx, at, queue); err != nil { // led where it is declared
-		return err
-	}
 	addrs := f.w.Addrs()
 	to, from := addrs[shift%len(addrs):], addrs[(shift+1)%len(addrs):] // the first is used
-	l := &lane{queue: queue, rate: fullRate, ledger: traffic.NewLedger()}
-	l.publishing = inBackground(ctx, traffic.NewPublisher(traffic.Publisher{
-		Ledger: l.ledger, Addrs: to, Queue: queue, Rate: l.rate, Window: l.rate, Size: fullSize,
-	}).Run)
-	l.consuming = inBackground(ctx, traffic.NewConsumer(traffic.Consumer{Ledger: l.ledger, Addrs: from, Queue: queue, Prefetch: 200}).Run)
+	l, err := startLane(ctx, at, traffic.Publisher{Addrs: to, Queue: queue, Rate: fullRate, Window: fullRate, Size: fullSize})
+	if err != nil {
+		return err
+	}
+	l.consume(ctx, from)
 	f.lanes = append(f.lanes, l)
-	return limited(ctx, drainLimit, func(ctx context.Context) error { return l.ledger.MoreConfirmed(ctx, l.rate) })
+	return l.awaitConfirms(ctx, drainLimit, l.rate)
 }
 
 // short leaves the node little room: others take over what it leads, and publishers
@@ -137,7 +101,7 @@ func (f *fullRun) short(ctx context.Context) error {
 		return fmt.Errorf("%s is short of disk: %w", n.Name, err)
 	}
 	took := time.Since(begin)
-	gap, err := f.goesOn(ctx)
+	gap, err := f.checkGap(ctx, fullGap)
 	f.printf("%s has %d MiB left: it leads nothing after %.1f s; longest time without a confirm on a queue %.2f s (limit %.0f s)",
 		n.Name, shortFree>>20, took.Seconds(), gap.Seconds(), fullGap.Seconds())
 	return err
@@ -165,7 +129,7 @@ func (f *fullRun) full(ctx context.Context) error {
 	if _, err := n.Log.Await(ctx, mark, fullSegments); err != nil {
 		return fmt.Errorf("%s was not full: %w", n.Name, err)
 	}
-	gap, err := f.goesOn(ctx)
+	gap, err := f.checkGap(ctx, fullGap)
 	f.printf("%s has no room, and %d MiB went by: longest time without a confirm on a queue %.2f s (limit %.0f s)",
 		n.Name, bulkMessages*bulkBody>>20, gap.Seconds(), fullGap.Seconds())
 	if err != nil {
@@ -192,7 +156,7 @@ func (f *fullRun) full(ctx context.Context) error {
 		return fmt.Errorf("%s has room again: %w", n.Name, err)
 	}
 	took := time.Since(begin)
-	gap, err = f.goesOn(ctx)
+	gap, err = f.checkGap(ctx, fullGap)
 	f.printf("%s has room again: caught up, and leaders back, after %.1f s (limit %.0f s); longest time without a confirm %.2f s",
 		n.Name, took.Seconds(), fullReturn.Seconds(), gap.Seconds())
 	return err
@@ -257,7 +221,7 @@ func (f *fullRun) allShort(ctx context.Context) error {
 	}
 	f.printf("    the limit is lowered: the publisher goes on after %.1f s", time.Since(begin).Seconds())
 	for _, l := range f.lanes {
-		if err := limited(ctx, fullAnswer, func(ctx context.Context) error { return l.ledger.MoreConfirmed(ctx, l.rate) }); err != nil {
+		if err := l.awaitConfirms(ctx, fullAnswer, l.rate); err != nil {
 			return fmt.Errorf("%s after the alarm: %w", l.queue, err)
 		}
 	}
@@ -301,24 +265,14 @@ func (f *fullRun) blocked(ctx context.Context, do func() error) error {
 func (f *fullRun) quiet(ctx context.Context) (confirmed int, err error) {
 	for begin := time.Now(); time.Since(begin) < fullAnswer; {
 		before := f.confirmed()
-		select {
-		case <-time.After(quietFor):
-		case <-ctx.Done():
-			return 0, ctx.Err()
+		if err := wait.Sleep(ctx, quietFor); err != nil {
+			return 0, err
 		}
 		if confirmed = f.confirmed(); confirmed == before {
 			return confirmed, nil
 		}
 	}
 	return 0, fmt.Errorf("publishers did not wait within %v of all disks' shortage", fullAnswer)
-}
-
-// confirmed is how many messages were, on all queues.
-func (f *fullRun) confirmed() (sum int) {
-	for _, l := range f.lanes {
-		sum += l.ledger.Count().Confirmed
-	}
-	return sum
 }
 
 // leadsNothing says what the first node leads still.
@@ -331,26 +285,4 @@ func (f *fullRun) leadsNothing(all []cluster.Status) string {
 		}
 	}
 	return ""
-}
-
-// watch begins to measure the time without confirms.
-func (f *fullRun) watch() time.Time {
-	for _, l := range f.lanes {
-		l.ledger.Watch()
-	}
-	return time.Now()
-}
-
-// goesOn waits until every queue has taken more, and returns the longest time since
-// watch in which one did not.
-func (f *fullRun) goesOn(ctx context.Context) (gap time.Duration, err error) {
-	for _, l := range f.lanes {
-		e := limited(ctx, drainLimit, func(ctx context.Context) error { return l.ledger.MoreConfirmed(ctx, l.rate) })
-		gap = max(gap, l.ledger.LongestGap())
-		err = errors.Join(err, e, l.ledger.Broken())
-	}
-	if err == nil && gap > fullGap {
-		err = fmt.Errorf("%.1f s without a confirm", gap.Seconds())
-	}
-	return gap, err
 }

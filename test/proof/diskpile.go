@@ -54,14 +54,9 @@ type blockable struct {
 
 // listen opens a publisher to a queue.
 func (f *fullRun) listen(ctx context.Context, queue string) (*blockable, error) {
-	c, err := traffic.DialPatient(ctx, f.w.Nodes[2].AMQP, pumpHeartbeat)
+	c, ch, err := openChannel(ctx, f.w.Nodes[2].AMQP, pumpHeartbeat)
 	if err != nil {
 		return nil, err
-	}
-	ch, err := c.Channel()
-	if err != nil {
-		c.Drop()
-		return nil, fmt.Errorf("channel: %w", err)
 	}
 	return &blockable{conn: c, channel: ch, queue: queue, told: c.NotifyBlocked(make(chan amqp.Blocking, 8))}, nil
 }

@@ -12,6 +12,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/internal/wait"
 	"github.com/warrenmq/warren/test/proof/traffic"
 )
 
@@ -28,21 +29,11 @@ const (
 	elasticUneven   = 25  // queues that a node may lead more than another soon after nodes have joined: whole groups move, of 20 and a few
 )
 
-// lane is the traffic through one queue.
-type lane struct {
-	queue      string
-	rate       int
-	ledger     *traffic.Ledger
-	publishing *background
-	consuming  *background
-}
-
 // elasticRun is a cluster under traffic whose nodes come and go.
 type elasticRun struct {
 	*run
-	w       *cluster.Warren
-	lanes   []*lane
-	longest time.Duration
+	w *cluster.Warren
+	lanes
 }
 
 // elastic adds nodes, restarts all, replaces a disk, and takes nodes away, and the
@@ -62,10 +53,9 @@ func elastic(ctx context.Context, r *run) error {
 }
 
 func (e *elasticRun) all(ctx context.Context) error {
-	shares := []int{5, 5, 5, 5}
-	for i, share := range shares {
+	for i := range 4 {
 		// The last queue is not consumed before the end: what moves has contents.
-		if err := e.open(ctx, e.w.Nodes[i%elasticFounding], fmt.Sprintf("elastic-%d", i+1), elasticRate*share/20, i < len(shares)-1); err != nil {
+		if err := e.open(ctx, e.w.Nodes[i%elasticFounding], fmt.Sprintf("elastic-%d", i+1), elasticRate/4, i < 3); err != nil {
 			return err
 		}
 	}
@@ -89,7 +79,8 @@ func (e *elasticRun) all(ctx context.Context) error {
 		}
 	}
 	n := e.w.Nodes[1]
-	if err := e.phase(ctx, "new disk of "+n.Name, elasticSettle, func(ctx context.Context) error { return e.replace(ctx, n) }); err != nil {
+	replace := func(ctx context.Context) error { return errors.Join(n.Kill(), n.Wipe(), startNode(ctx, n)) }
+	if err := e.phase(ctx, "new disk of "+n.Name, elasticSettle, replace); err != nil {
 		return err
 	}
 	for len(e.w.Nodes) > elasticFounding {
@@ -103,15 +94,19 @@ func (e *elasticRun) all(ctx context.Context) error {
 	if rate < elasticKeptUp*elasticRate && !e.short { // a rate wants a machine to itself
 		return fmt.Errorf("%.0f confirms a second, of %d", rate, elasticRate)
 	}
-	return e.settle(ctx)
+	for _, l := range e.lanes {
+		if l.consuming == nil {
+			l.consume(ctx, e.consumerAddrs())
+		}
+		if err := l.drain(ctx, e.run, e.w); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// confirmed counts the messages of all queues that are.
-func (e *elasticRun) confirmed() (sum int) {
-	for _, l := range e.lanes {
-		sum += l.ledger.Count().Confirmed
-	}
-	return sum
+func (e *elasticRun) consumerAddrs() []string {
+	return []string{e.w.Nodes[2].AMQP, e.w.Nodes[1].AMQP, e.w.Nodes[0].AMQP}
 }
 
 // grow adds nodes, and a queue led by the last.
@@ -160,67 +155,31 @@ func (e *elasticRun) shared(ctx context.Context) error {
 
 // open begins the traffic of one queue, which is declared through a node that leads it.
 func (e *elasticRun) open(ctx context.Context, at *cluster.Node, queue string, rate int, consume bool) error {
-	if err := declare(ctx, at, queue); err != nil {
+	addrs, i := e.w.Addrs()[:elasticFounding], len(e.lanes)%elasticFounding
+	l, err := startLane(ctx, at, traffic.Publisher{Addrs: slices.Concat(addrs[i:], addrs[:i]), Queue: queue, Rate: rate, Window: 5 * rate, Size: elasticSize})
+	if err != nil {
 		return err
 	}
-	l := &lane{queue: queue, rate: rate, ledger: traffic.NewLedger()}
-	addrs := e.w.Addrs()[:elasticFounding]
-	i := len(e.lanes) % len(addrs)
-	l.publishing = inBackground(ctx, traffic.NewPublisher(traffic.Publisher{
-		Ledger: l.ledger, Addrs: slices.Concat(addrs[i:], addrs[:i]), Queue: queue, Rate: rate, Window: 5 * rate, Size: elasticSize,
-	}).Run)
 	e.lanes = append(e.lanes, l)
 	if consume {
-		e.consume(ctx, l)
+		l.consume(ctx, e.consumerAddrs())
 	}
-	return limited(ctx, drainLimit, func(ctx context.Context) error { return l.ledger.MoreConfirmed(ctx, rate/4) })
-}
-
-func (e *elasticRun) consume(ctx context.Context, l *lane) {
-	addrs := e.w.Addrs()[:elasticFounding]
-	slices.Reverse(addrs)
-	l.consuming = inBackground(ctx, traffic.NewConsumer(traffic.Consumer{Ledger: l.ledger, Addrs: addrs, Queue: l.queue, Prefetch: 200}).Run)
-}
-
-func (e *elasticRun) stop() {
-	for _, l := range e.lanes {
-		l.publishing.stop()
-		if l.consuming != nil {
-			l.consuming.stop()
-		}
-	}
+	return l.awaitConfirms(ctx, drainLimit, rate/4)
 }
 
 // phase changes the nodes under traffic, waits until nothing is left of the change, and
 // measures what the publishers noticed.
 func (e *elasticRun) phase(ctx context.Context, what string, limit time.Duration, change func(context.Context) error) error {
-	for _, l := range e.lanes {
-		l.ledger.Watch()
-	}
-	begin := time.Now()
+	begin := e.watch()
 	err := limited(ctx, limit, change)
 	if err == nil {
 		err = limited(ctx, limit, e.w.AwaitSettled)
 	}
 	took := time.Since(begin)
-	for _, l := range e.lanes {
-		if err == nil {
-			err = limited(ctx, drainLimit, func(ctx context.Context) error {
-				return l.ledger.MoreConfirmed(ctx, l.rate/2) // it goes on
-			})
-		}
-	}
-	var gap time.Duration
-	for _, l := range e.lanes {
-		gap = max(gap, l.ledger.LongestGap())
-	}
-	e.longest = max(e.longest, gap)
+	gap, gapErr := e.checkGap(ctx, elasticGap)
 	e.printf("%-17s settled after %5.1f s, longest time without a confirm on a queue %.2f s", what+":", took.Seconds(), gap.Seconds())
-	switch {
-	case err != nil:
+	if err := errors.Join(err, gapErr); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
-	case gap > elasticGap:
-		return fmt.Errorf("%s: %.2f s without a confirm, limit %.1f s", what, gap.Seconds(), elasticGap.Seconds())
 	}
 	return nil
 }
@@ -234,21 +193,7 @@ func (e *elasticRun) restart(ctx context.Context, n *cluster.Node) error {
 	if took := time.Since(begin); took > elasticStop {
 		return fmt.Errorf("%s took %.1f s to end", n.Name, took.Seconds())
 	}
-	if err := n.Start(); err != nil {
-		return err
-	}
-	return n.AwaitReady(ctx)
-}
-
-// replace gives a node an empty disk, with no word before.
-func (e *elasticRun) replace(ctx context.Context, n *cluster.Node) error {
-	if err := errors.Join(n.Kill(), n.Wipe()); err != nil {
-		return err
-	}
-	if err := n.Start(); err != nil {
-		return err
-	}
-	return n.AwaitReady(ctx)
+	return startNode(ctx, n)
 }
 
 // dismiss takes a node away for good.
@@ -260,46 +205,6 @@ func (e *elasticRun) dismiss(ctx context.Context, n *cluster.Node) error {
 		return err
 	}
 	e.w.Remove(n)
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := e.w.Nodes[0].Forget(ctx, n.Name)
-		if err == nil {
-			return nil
-		}
-		select { // it may still be taken for running
-		case <-tick.C:
-		case <-ctx.Done():
-			return err
-		}
-	}
-}
-
-// settle: everything that was confirmed comes, and nothing else is left.
-func (e *elasticRun) settle(ctx context.Context) error {
-	var sum traffic.Count
-	for _, l := range e.lanes {
-		l.publishing.stop()
-		if l.consuming == nil {
-			e.consume(ctx, l)
-		}
-		err := limited(ctx, drainLimit, l.ledger.AllDelivered)
-		if err = errors.Join(err, l.ledger.Settled()); err != nil {
-			return fmt.Errorf("%s: %w", l.queue, err)
-		}
-		c := l.ledger.Count()
-		sum.Sent, sum.Confirmed, sum.Delivered = sum.Sent+c.Sent, sum.Confirmed+c.Confirmed, sum.Delivered+c.Delivered
-		sum.Unknown, sum.Redelivered, sum.Missing = sum.Unknown+c.Unknown, sum.Redelivered+c.Redelivered, sum.Missing+c.Missing
-		for _, n := range e.w.Nodes {
-			if err := empty(ctx, n, l.queue); err != nil {
-				return err
-			}
-		}
-		if err := l.ledger.Settled(); err != nil {
-			return fmt.Errorf("%s: %w", l.queue, err)
-		}
-	}
-	e.printf("sent %d, confirmed %d, unknown and sent again %d; delivered %d, again with the flag %d, missing %d; longest gap %.2f s (limit %.1f s)",
-		sum.Sent, sum.Confirmed, sum.Unknown, sum.Delivered, sum.Redelivered, sum.Missing, e.longest.Seconds(), elasticGap.Seconds())
-	return nil
+	// The other nodes may still consider it alive.
+	return wait.Poll(ctx, 100*time.Millisecond, func() error { return e.w.Nodes[0].Forget(ctx, n.Name) })
 }

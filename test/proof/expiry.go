@@ -51,7 +51,7 @@ func expireBehind(ctx context.Context, w *cluster.Warren, queue string, durable 
 	if err := declare(ctx, w.Nodes[2], dead); err != nil {
 		return 0, err
 	}
-	c, ch, err := p.on(ctx, w.Nodes[0])
+	c, ch, err := openChannel(ctx, w.Nodes[0].AMQP, pumpHeartbeat)
 	if err != nil {
 		return 0, err
 	}
@@ -74,7 +74,7 @@ func expireBehind(ctx context.Context, w *cluster.Warren, queue string, durable 
 
 // latestLetter takes the dead letters, whose bodies say when they were due.
 func latestLetter(ctx context.Context, n *cluster.Node, p *pump) (latest time.Duration, err error) {
-	c, ch, err := p.on(ctx, n)
+	c, ch, err := openChannel(ctx, n.AMQP, pumpHeartbeat)
 	if err != nil {
 		return 0, err
 	}

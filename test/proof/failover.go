@@ -70,8 +70,12 @@ func failover(ctx context.Context, r *run) error {
 		if err := f.strikeAll(ctx); err != nil {
 			return errors.Join(err, f.ledger.Broken())
 		}
-		publishing.stop()
-		return f.settle(ctx)
+		l := lane{queue: f.queue, ledger: f.ledger, publishing: publishing}
+		err := l.drain(ctx, r, w)
+		if n := f.ledger.Count().Cancelled; n > 0 {
+			err = errors.Join(err, fmt.Errorf("the broker canceled %d consumers", n))
+		}
+		return err
 	})
 }
 
@@ -173,26 +177,4 @@ func (f *failoverRun) pause(ctx context.Context, n *cluster.Node) error {
 	}
 	err := f.ledger.MoreConfirmed(ctx, 8*failoverRate)
 	return errors.Join(err, n.Resume())
-}
-
-// settle: everything that was confirmed comes, and nothing else is left.
-func (f *failoverRun) settle(ctx context.Context) error {
-	if err := limited(ctx, drainLimit, f.ledger.AllDelivered); err != nil {
-		return errors.Join(err, f.ledger.Settled())
-	}
-	c := f.ledger.Count()
-	f.printf("sent %d, confirmed %d, refused %d, unknown and sent again %d", c.Sent, c.Confirmed, c.Refused, c.Unknown)
-	f.printf("delivered %d, again with the flag %d, first seen late after a lost connection %d, missing %d", c.Delivered, c.Redelivered, c.Late, c.Missing)
-	if c.Cancelled > 0 {
-		return fmt.Errorf("%d consumers were cancelled by the broker", c.Cancelled)
-	}
-	if err := f.ledger.Settled(); err != nil {
-		return err
-	}
-	for _, n := range f.w.Nodes {
-		if err := empty(ctx, n, f.queue); err != nil {
-			return err
-		}
-	}
-	return f.ledger.Settled()
 }

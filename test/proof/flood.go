@@ -6,14 +6,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/internal/wait"
 )
 
 // The budgets of a node, as they are configured or built in.
@@ -190,14 +189,9 @@ func (f *flooding) prepare(ctx context.Context) error {
 			return fmt.Errorf("declare %q: %w", q.name, err)
 		}
 	}
-	for _, n := range f.w.Nodes {
-		u, err := n.Usage()
-		if err != nil {
-			return err
-		}
-		f.idle, f.bounds = append(f.idle, u.RSS), append(f.bounds, 0)
-	}
-	return nil
+	idle, err := eachNode(f.w, rss)
+	f.idle, f.bounds = idle, make([]int64, len(idle))
+	return err
 }
 
 func (f *flooding) client(node int, act floodAct) *floodClient {
@@ -222,12 +216,10 @@ func (f *flooding) one(ctx context.Context, kind flooded) error {
 	beside := &neighbour{addr: f.w.Nodes[1].AMQP, queue: "neighbour"}
 	rushing := inBackground(ctx, append(parts, beside.run)...)
 	defer rushing.stop()
-	peaks := watchMemory(ctx, f.w)
+	peaks := watchPeaks(ctx, f.w, sampleEvery, rss)
 	defer peaks.stop()
-	select {
-	case <-time.After(f.span()): // what is measured, not a wait for something
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := wait.Sleep(ctx, f.span()); err != nil {
+		return err
 	}
 	judged := kind.judge(f, clients)
 	rushing.stop()
@@ -264,52 +256,6 @@ func (f *flooding) one(ctx context.Context, kind flooded) error {
 		errs = append(errs, c.err)
 	}
 	return errors.Join(errs...)
-}
-
-// watcher samples the memory of all nodes.
-type watcher struct {
-	*background
-	mu    sync.Mutex
-	peaks []int64
-	err   error
-}
-
-func watchMemory(ctx context.Context, c *cluster.Warren) *watcher {
-	w := &watcher{peaks: make([]int64, len(c.Nodes))}
-	w.background = inBackground(ctx, func(ctx context.Context) error {
-		tick := time.NewTicker(sampleEvery)
-		defer tick.Stop()
-		for {
-			for i, n := range c.Nodes {
-				u, err := n.Usage()
-				w.mu.Lock()
-				w.peaks[i], w.err = max(w.peaks[i], u.RSS), errors.Join(w.err, err)
-				w.mu.Unlock()
-				if err != nil {
-					return nil
-				}
-			}
-			select {
-			case <-tick.C:
-			case <-ctx.Done():
-				return nil
-			}
-		}
-	})
-	return w
-}
-
-// highest is the most memory that each node used so far.
-func (w *watcher) highest() []int64 {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return slices.Clone(w.peaks)
-}
-
-// stop ends the sampling; an error is of a node that ended.
-func (w *watcher) stop() error {
-	w.background.stop()
-	return w.err
 }
 
 // drain takes everything out of a queue: what waited for room comes after.
@@ -360,24 +306,13 @@ func (f *flooding) allBack(ctx context.Context, queue string) error {
 
 // await asks for the number of ready messages until it is right.
 func (f *flooding) await(ctx context.Context, queue string, right func(int) bool) error {
-	tick := time.NewTicker(sampleEvery)
-	defer tick.Stop()
-	for {
-		var n int
-		err := onChannel(ctx, f.w.Nodes[0].AMQP, func(ch *amqp.Channel) error {
-			q, err := ch.QueueDeclarePassive(queue, queue == "flood", false, false, false, nil)
-			n = q.Messages
+	return wait.Poll(ctx, sampleEvery, func() error {
+		n, err := ready(ctx, f.w.Nodes[0], queue)
+		if err != nil || right(n) {
 			return err
-		})
-		if err == nil && right(n) {
-			return nil
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return fmt.Errorf("%q has %d messages: %w", queue, n, errors.Join(err, ctx.Err()))
-		}
-	}
+		return fmt.Errorf("%q has %d messages", queue, n)
+	})
 }
 
 // calm waits until the nodes have given back what the floods took. In the short
@@ -388,28 +323,18 @@ func (f *flooding) calm(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, calmWithin)
 	defer cancel()
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
 	begin := time.Now()
-	for {
-		why := ""
+	return wait.Poll(ctx, time.Second, func() error {
+		now, err := eachNode(f.w, rss)
+		if err != nil {
+			return err
+		}
 		for i, n := range f.w.Nodes {
-			u, err := n.Usage()
-			if err != nil {
-				return err
-			}
-			if most := f.idle[i] + floodSlack + garbageFactor*logCache; u.RSS > most {
-				why = fmt.Sprintf("%s still has %d MB, and had %d", n.Name, u.RSS>>20, f.idle[i]>>20)
+			if now[i] > f.idle[i]+floodSlack+garbageFactor*logCache {
+				return fmt.Errorf("%s still uses %d MB, up from %d", n.Name, now[i]>>20, f.idle[i]>>20)
 			}
 		}
-		if why == "" {
-			f.r.printf("all is given back after %.0f s", time.Since(begin).Seconds())
-			return nil
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return errors.New(why)
-		}
-	}
+		f.r.printf("the memory was released after %.0f s", time.Since(begin).Seconds())
+		return nil
+	})
 }

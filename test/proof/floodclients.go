@@ -13,7 +13,6 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/broker/wire"
-	"github.com/warrenmq/warren/test/proof/traffic"
 )
 
 // floodAct is what a client of a flood does once its channel 1 is open, until its
@@ -139,15 +138,11 @@ func (b *neighbour) record(took time.Duration) {
 }
 
 func (b *neighbour) publish(ctx context.Context) error {
-	c, err := traffic.Dial(ctx, b.addr)
+	c, ch, err := openChannel(ctx, b.addr, time.Second)
 	if err != nil {
 		return err
 	}
 	defer c.Drop()
-	ch, err := c.Channel()
-	if err != nil {
-		return fmt.Errorf("channel: %w", err)
-	}
 	if err := ch.Confirm(false); err != nil {
 		return fmt.Errorf("confirm mode: %w", err)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/test/cluster"
@@ -92,7 +93,7 @@ func attack(ctx context.Context, r *run, node *cluster.Node) error {
 		sent += a.sent
 	}
 	third := len(samples) / 3
-	first, last := highest(samples[:third]), highest(samples[2*third:])
+	first, last := slices.Max(samples[:third]), slices.Max(samples[2*third:])
 	r.printf("%d connections sent %.1f MB of garbage in %.0f s (seed %d)", conns, float64(sent)/1e6, span.Seconds(), seed)
 	r.printf("memory of the node: %d MB at first, at most %d MB in the first third, %d MB in the last", samples[0]>>20, first>>20, last>>20)
 	if last > first+memorySlack || last > memoryLimit {
@@ -123,13 +124,6 @@ func sampleMemory(ctx context.Context, node *cluster.Node, span time.Duration) (
 			return nil, ctx.Err()
 		}
 	}
-}
-
-func highest(samples []int64) (top int64) {
-	for _, s := range samples {
-		top = max(top, s)
-	}
-	return top
 }
 
 // unharmed: the clients beside the attackers noticed nothing.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/internal/wait"
 )
 
 const (
@@ -34,10 +35,8 @@ func measureIdle(ctx context.Context, r *run, w *cluster.Warren, while time.Dura
 			return err
 		}
 	}
-	select {
-	case <-time.After(while): // what is measured, not a wait for something
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := wait.Sleep(ctx, while); err != nil {
+		return err
 	}
 	for i, n := range w.Nodes {
 		u, err := n.Usage()

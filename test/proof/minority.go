@@ -9,6 +9,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/internal/wait"
 	"github.com/warrenmq/warren/test/proof/traffic"
 )
 
@@ -132,24 +133,7 @@ func (m *minorityRun) metadataIsRefused(ctx context.Context) error {
 			return err
 		}},
 	}
-	failed := make([]error, len(writes))
-	told := make([]string, len(writes))
-	var all []func(context.Context) error
-	for i, wr := range writes {
-		all = append(all, func(ctx context.Context) error {
-			told[i], failed[i] = m.refused(ctx, wr.name, wr.do)
-			return nil
-		})
-	}
-	b := inBackground(ctx, all...)
-	b.all.Wait()
-	b.cancel()
-	for _, line := range told {
-		if line != "" {
-			m.printf("%s", line)
-		}
-	}
-	if err := errors.Join(failed...); err != nil {
+	if err := wait.Parallel(len(writes), func(i int) error { return m.refused(ctx, writes[i].name, writes[i].do) }); err != nil {
 		return err
 	}
 	return onChannel(ctx, m.last.AMQP, func(ch *amqp.Channel) error {
@@ -161,8 +145,8 @@ func (m *minorityRun) metadataIsRefused(ctx context.Context) error {
 }
 
 // refused does one write and wants a clear AMQP error in time.
-func (m *minorityRun) refused(ctx context.Context, name string, write func(*amqp.Channel) error) (told string, err error) {
-	err = onChannel(ctx, m.last.AMQP, func(ch *amqp.Channel) error {
+func (m *minorityRun) refused(ctx context.Context, name string, write func(*amqp.Channel) error) error {
+	return onChannel(ctx, m.last.AMQP, func(ch *amqp.Channel) error {
 		begin := time.Now()
 		err := write(ch)
 		took := time.Since(begin)
@@ -175,10 +159,9 @@ func (m *minorityRun) refused(ctx context.Context, name string, write func(*amqp
 		case took > refusalLimit+500*time.Millisecond:
 			return fmt.Errorf("%s was refused after %.1f s", name, took.Seconds())
 		}
-		told = fmt.Sprintf("%-24s refused after %.1f s: %d %s", name, took.Seconds(), e.Code, e.Reason)
+		m.printf("%-24s refused after %.1f s: %d %s", name, took.Seconds(), e.Code, e.Reason)
 		return nil
 	})
-	return told, err
 }
 
 // together brings the others back: all goes on, on the same connections.

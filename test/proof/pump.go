@@ -11,7 +11,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/test/cluster"
-	"github.com/warrenmq/warren/test/proof/traffic"
+	"github.com/warrenmq/warren/test/internal/wait"
 )
 
 const (
@@ -38,23 +38,9 @@ type pump struct {
 	ahead chan struct{}
 }
 
-// on opens a channel through a node.
-func (p *pump) on(ctx context.Context, n *cluster.Node) (*traffic.Conn, *amqp.Channel, error) {
-	c, err := traffic.DialPatient(ctx, n.AMQP, pumpHeartbeat)
-	if err != nil {
-		return nil, nil, err
-	}
-	ch, err := c.Channel()
-	if err != nil {
-		c.Drop()
-		return nil, nil, fmt.Errorf("channel on %s: %w", n.Name, err)
-	}
-	return c, ch, nil
-}
-
 // fill publishes count messages through a node and waits for their confirms.
 func (p *pump) fill(ctx context.Context, n *cluster.Node, count int) error {
-	c, ch, err := p.on(ctx, n)
+	c, ch, err := openChannel(ctx, n.AMQP, pumpHeartbeat)
 	if err != nil {
 		return err
 	}
@@ -107,7 +93,7 @@ func (p *pump) fill(ctx context.Context, n *cluster.Node, count int) error {
 
 // drain takes count messages through a node and acknowledges them.
 func (p *pump) drain(ctx context.Context, n *cluster.Node, count int) error {
-	c, ch, err := p.on(ctx, n)
+	c, ch, err := openChannel(ctx, n.AMQP, pumpHeartbeat)
 	if err != nil {
 		return err
 	}
@@ -185,4 +171,18 @@ func stamp(body []byte, number uint64) {
 	for done := 8; done < len(body); done *= 2 {
 		copy(body[done:], body[:done])
 	}
+}
+
+// through publishes count messages through one node while it consumes them through another.
+func through(ctx context.Context, from, to *cluster.Node, p *pump, count int) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	steps := []func() error{func() error { return p.fill(ctx, from, count) }, func() error { return p.drain(ctx, to, count) }}
+	return wait.Parallel(len(steps), func(i int) error {
+		err := steps[i]()
+		if err != nil {
+			cancel()
+		}
+		return err
+	})
 }

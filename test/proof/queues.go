@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +13,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/internal/wait"
 	"github.com/warrenmq/warren/test/proof/traffic"
 )
 
@@ -67,11 +69,7 @@ func newFleet(n int) *fleet {
 // declared declares all queues through all nodes at once.
 func (f *fleet) declared(ctx context.Context, r *run, w *cluster.Warren) error {
 	begin := time.Now()
-	if err := f.spread(ctx, w.Addrs(), declarers, func(ctx context.Context, c *traffic.Conn, from, to int) error {
-		ch, err := c.Channel()
-		if err != nil {
-			return fmt.Errorf("channel to declare on: %w", err)
-		}
+	if err := f.spread(ctx, w.Addrs(), declarers, func(ch *amqp.Channel, from, to int) error {
 		for _, name := range f.names[from:to] {
 			if _, err := ch.QueueDeclare(name, true, false, false, false, nil); err != nil {
 				return fmt.Errorf("declare %s: %w", name, err)
@@ -94,70 +92,35 @@ func (f *fleet) declared(ctx context.Context, r *run, w *cluster.Warren) error {
 func (f *fleet) limit(d time.Duration) time.Duration { return time.Duration(f.times) * d }
 
 // spread gives parts of the queues to a number of connections, each with its own part.
-func (f *fleet) spread(ctx context.Context, addrs []string, conns int, do func(ctx context.Context, c *traffic.Conn, from, to int) error) error {
-	var all sync.WaitGroup
-	errs := make([]error, conns)
-	for i := range conns {
-		all.Go(func() {
-			c, err := traffic.DialPatient(ctx, addrs[i%len(addrs)], fleetHeartbeat)
-			if err != nil {
-				errs[i] = err
-				return
-			}
-			defer c.Drop()
-			errs[i] = do(ctx, c, i*len(f.names)/conns, (i+1)*len(f.names)/conns)
+func (f *fleet) spread(ctx context.Context, addrs []string, conns int, do func(ch *amqp.Channel, from, to int) error) error {
+	return wait.Parallel(conns, func(i int) error {
+		return withChannel(ctx, addrs[i%len(addrs)], fleetHeartbeat, func(ch *amqp.Channel) error {
+			return do(ch, i*len(f.names)/conns, (i+1)*len(f.names)/conns)
 		})
-	}
-	all.Wait()
-	return errors.Join(errs...)
+	})
 }
 
-// consume puts one consumer on every queue, through the nodes at addrs.
+// consume starts one consumer on every queue. It waits for the nodes at addrs to accept connections.
 func (f *fleet) consume(ctx context.Context, addrs []string) error {
-	errs := make([]error, fleetSize)
 	conns := make([]*traffic.Conn, fleetSize)
-	var all sync.WaitGroup
-	for i := range fleetSize {
-		all.Go(func() {
-			c, err := f.dial(ctx, addrs[i%len(addrs)])
-			if err != nil {
-				errs[i] = err
-				return
-			}
-			conns[i] = c
-			errs[i] = f.consumeOn(c, i*len(f.names)/fleetSize, (i+1)*len(f.names)/fleetSize)
+	err := wait.Parallel(fleetSize, func(i int) error {
+		err := wait.Poll(ctx, 100*time.Millisecond, func() (err error) {
+			conns[i], err = traffic.DialPatient(ctx, addrs[i%len(addrs)], fleetHeartbeat)
+			return err
 		})
-	}
-	all.Wait()
-	for _, c := range conns {
-		if c != nil {
-			f.conns = append(f.conns, c)
+		if err != nil {
+			return err
 		}
-	}
-	return errors.Join(errs...)
-}
-
-// dial tries until the node answers.
-func (f *fleet) dial(ctx context.Context, addr string) (*traffic.Conn, error) {
-	retry := time.NewTicker(100 * time.Millisecond)
-	defer retry.Stop()
-	for {
-		c, err := traffic.DialPatient(ctx, addr, fleetHeartbeat)
-		if err == nil {
-			return c, nil
-		}
-		select {
-		case <-retry.C:
-		case <-ctx.Done():
-			return nil, errors.Join(ctx.Err(), err)
-		}
-	}
+		return f.consumeOn(conns[i], i*len(f.names)/fleetSize, (i+1)*len(f.names)/fleetSize)
+	})
+	f.conns = slices.DeleteFunc(conns, func(c *traffic.Conn) bool { return c == nil })
+	return err
 }
 
 func (f *fleet) consumeOn(c *traffic.Conn, from, to int) error {
 	ch, err := c.Channel()
 	if err != nil {
-		return fmt.Errorf("channel to consume on: %w", err)
+		return fmt.Errorf("open a channel: %w", err)
 	}
 	for i := from; i < to; i++ {
 		deliveries, err := ch.Consume(f.names[i], "", false, false, false, false, nil)
@@ -191,25 +154,19 @@ func (f *fleet) deliverAll(ctx context.Context, addrs []string) error {
 	if err := f.publish(ctx, addrs, func(int) amqp.Publishing { return amqp.Publishing{Body: body} }); err != nil {
 		return err
 	}
-	look := time.NewTicker(5 * time.Millisecond)
-	defer look.Stop()
-	for missing := f.missing(); missing > 0; missing = f.missing() {
-		select {
-		case <-look.C:
-		case <-ctx.Done():
-			return fmt.Errorf("%d queues have not delivered: %w", missing, ctx.Err())
+	return wait.Poll(ctx, 5*time.Millisecond, func() error {
+		for i := range f.seen {
+			if f.seen[i].Load() != f.round {
+				return fmt.Errorf("%s has not delivered its message", f.names[i])
+			}
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // publish gives every queue a message, by its number, and waits for the confirms.
 func (f *fleet) publish(ctx context.Context, addrs []string, message func(queue int) amqp.Publishing) error {
-	return f.spread(ctx, addrs, fleetSize, func(ctx context.Context, c *traffic.Conn, from, to int) error {
-		ch, err := c.Channel()
-		if err != nil {
-			return fmt.Errorf("channel to publish on: %w", err)
-		}
+	return f.spread(ctx, addrs, fleetSize, func(ch *amqp.Channel, from, to int) error {
 		if err := ch.Confirm(false); err != nil {
 			return fmt.Errorf("confirms: %w", err)
 		}
@@ -220,26 +177,12 @@ func (f *fleet) publish(ctx context.Context, addrs []string, message func(queue 
 			}
 		}
 		for range to - from {
-			select {
-			case c, ok := <-confirms:
-				if !ok || !c.Ack {
-					return errors.New("a message was not confirmed")
-				}
-			case <-ctx.Done():
-				return fmt.Errorf("waiting for confirms: %w", ctx.Err())
+			if c := <-confirms; !c.Ack {
+				return errors.New("a message was not confirmed")
 			}
 		}
 		return nil
 	})
-}
-
-func (f *fleet) missing() (n int) {
-	for i := range f.seen {
-		if f.seen[i].Load() != f.round {
-			n++
-		}
-	}
-	return n
 }
 
 // served shows that every queue works.

@@ -9,6 +9,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/warrenmq/warren/broker/protocol/amqp091/amqptest"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -30,18 +31,10 @@ func rawDial(ctx context.Context, addr string) (*raw, error) {
 	return &raw{c, wire.NewReader(c, 131072-wire.FrameOverhead)}, c.SetDeadline(time.Now().Add(rawLimit))
 }
 
-// startOk is a login as guest by a client that understands a refusal.
-func startOk() *wire.ConnectionStartOk {
-	return &wire.ConnectionStartOk{
-		ClientProperties: wire.Table{"capabilities": wire.Table{"authentication_failure_close": true, "consumer_cancel_notify": true}},
-		Mechanism:        "PLAIN", Response: []byte("\x00guest\x00guest"), Locale: "en_US",
-	}
-}
-
 // hello is everything a client sends until its connection is open and channel 1 too.
 func hello() []byte {
 	b := []byte(wire.ProtocolHeader)
-	b = wire.AppendMethodFrame(b, 0, startOk())
+	b = wire.AppendMethodFrame(b, 0, amqptest.DefaultStartOk())
 	b = wire.AppendMethodFrame(b, 0, &wire.ConnectionTuneOk{ChannelMax: 2047, FrameMax: 131072, Heartbeat: 0})
 	b = wire.AppendMethodFrame(b, 0, &wire.ConnectionOpen{VirtualHost: "/"})
 	return wire.AppendMethodFrame(b, 1, &wire.ChannelOpen{})

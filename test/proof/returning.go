@@ -52,13 +52,10 @@ func returning(ctx context.Context, r *run) error {
 			}
 		}
 		begin := time.Now()
-		if err := away.Start(); err != nil {
+		if err := startNode(ctx, away); err != nil {
 			return err
 		}
-		if err := away.AwaitReady(ctx); err != nil {
-			return err
-		}
-		if err := w.Await(ctx, behind); err != nil {
+		if err := w.Await(ctx, unapplied); err != nil {
 			return err
 		}
 		r.printf("%d MB went by while %s was away; it had caught up %.1f s after its start", chunks*returningChunk*returningBody>>20, away.Name, time.Since(begin).Seconds())
@@ -97,30 +94,4 @@ func returning(ctx context.Context, r *run) error {
 		r.printf("%d messages came in order through %s after the death of %s", returningBacklog, away.Name, w.Nodes[0].Name)
 		return nil
 	})
-}
-
-// through publishes count messages through one node and takes them through another.
-func through(ctx context.Context, from, to *cluster.Node, p *pump, count int) error {
-	filled := make(chan error, 1)
-	go func() { filled <- p.fill(ctx, from, count) }()
-	err := p.drain(ctx, to, count)
-	return errors.Join(err, <-filled)
-}
-
-// behind says which replica has applied less than another.
-func behind(all []cluster.Status) string {
-	most := make(map[uint64]uint64)
-	for _, s := range all {
-		for _, g := range s.Groups {
-			most[g.ID] = max(most[g.ID], g.Applied)
-		}
-	}
-	for _, s := range all {
-		for _, g := range s.Groups {
-			if g.Applied < most[g.ID] {
-				return fmt.Sprintf("%s has applied %d of %d in group %d", s.Name, g.Applied, most[g.ID], g.ID)
-			}
-		}
-	}
-	return ""
 }

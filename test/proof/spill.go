@@ -9,7 +9,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/test/cluster"
-	"github.com/warrenmq/warren/test/proof/traffic"
+	"github.com/warrenmq/warren/test/internal/wait"
 )
 
 const (
@@ -51,7 +51,7 @@ func spillOnce(ctx context.Context, r *run, w *cluster.Warren, p pump, count int
 	if err != nil {
 		return err
 	}
-	memory := watchMemory(ctx, w)
+	memory := watchPeaks(ctx, w, sampleEvery, rss)
 	defer memory.stop()
 	for _, phase := range []struct {
 		name string
@@ -78,16 +78,7 @@ func spillOnce(ctx context.Context, r *run, w *cluster.Warren, p pump, count int
 
 // roundTrips sends one message at a time through an exclusive queue and records how long each takes.
 func roundTrips(ctx context.Context, n *cluster.Node, trips *neighbour) error {
-	err := func() error {
-		c, err := traffic.Dial(ctx, n.AMQP)
-		if err != nil {
-			return err
-		}
-		defer c.Drop()
-		ch, err := c.Channel()
-		if err != nil {
-			return err
-		}
+	err := onChannel(ctx, n.AMQP, func(ch *amqp.Channel) error {
 		q, err := ch.QueueDeclare("", false, false, true, false, nil)
 		if err != nil {
 			return err
@@ -105,22 +96,18 @@ func roundTrips(ctx context.Context, n *cluster.Node, trips *neighbour) error {
 			}
 		}
 		return err
-	}()
+	})
 	trips.ended(ctx, err)
 	return nil
 }
 
 // awaitDisk waits until the node's data directory is no larger than limit.
 func awaitDisk(ctx context.Context, n *cluster.Node, limit int64) error {
-	for {
+	return wait.Poll(ctx, sampleEvery, func() error {
 		used, err := n.Disk()
-		if err == nil && used <= limit {
-			return nil
+		if used > limit {
+			return fmt.Errorf("%s uses %d MB of disk after the drain", n.Name, used>>20)
 		}
-		select {
-		case <-time.After(sampleEvery):
-		case <-ctx.Done():
-			return fmt.Errorf("%s uses %d MB of disk after the drain: %w", n.Name, used>>20, errors.Join(err, ctx.Err()))
-		}
-	}
+		return err
+	})
 }

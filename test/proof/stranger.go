@@ -11,6 +11,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/test/cluster"
+	"github.com/warrenmq/warren/test/internal/wait"
 )
 
 const (
@@ -97,10 +98,8 @@ func refusedStranger(ctx context.Context, r *run, w *cluster.Warren, what string
 	if err != nil {
 		return err
 	}
-	select {
-	case <-time.After(repeatWatch): // that it does not come again shows only with time
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := wait.Sleep(ctx, repeatWatch); err != nil {
+		return err
 	}
 	for n, mark := range marks {
 		if lines := n.Log.Matching(mark, refusedMark); repeats(lines) {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/broker/protocol/amqp091/amqptest"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -73,7 +74,7 @@ var publish = &wire.BasicPublish{RoutingKey: "nowhere"}
 func wrongFields() []wrongField {
 	tune := &wire.ConnectionTuneOk{ChannelMax: 2047, FrameMax: 131072}
 	noLogin := func(mechanism, response string) []byte {
-		s := startOk()
+		s := amqptest.DefaultStartOk()
 		s.Mechanism, s.Response = mechanism, []byte(response)
 		return login(s)
 	}
@@ -89,17 +90,17 @@ func wrongFields() []wrongField {
 		{name: "a PLAIN response without separators", bare: true, bytes: noLogin("PLAIN", "guest"), want: []string{"connection 502"}},
 		{name: "a wrong password", bare: true, bytes: noLogin("PLAIN", "\x00guest\x00wrong"), want: []string{"connection 403"},
 			text: "ACCESS_REFUSED - Login was refused using authentication mechanism PLAIN."},
-		{name: "tune-ok without a channel limit", bare: true, bytes: login(startOk(), &wire.ConnectionTuneOk{FrameMax: 131072}), want: []string{"connection 530"}},
-		{name: "tune-ok with frames above the limit", bare: true, bytes: login(startOk(), &wire.ConnectionTuneOk{ChannelMax: 1, FrameMax: 1 << 20}), want: []string{"connection 530"}},
-		{name: "tune-ok with frames below the floor", bare: true, bytes: login(startOk(), &wire.ConnectionTuneOk{ChannelMax: 1, FrameMax: 100}), want: []string{"connection 530"}},
-		{name: "an unknown vhost", bare: true, bytes: login(startOk(), tune, &wire.ConnectionOpen{VirtualHost: "nope"}), want: []string{"connection 530"}, text: "vhost"},
-		{name: "connection.open before tune-ok", bare: true, bytes: login(startOk(), &wire.ConnectionOpen{VirtualHost: "/"}), want: []string{"connection 504", "connection 503", "socket"}},
+		{name: "tune-ok without a channel limit", bare: true, bytes: login(amqptest.DefaultStartOk(), &wire.ConnectionTuneOk{FrameMax: 131072}), want: []string{"connection 530"}},
+		{name: "tune-ok with frames above the limit", bare: true, bytes: login(amqptest.DefaultStartOk(), &wire.ConnectionTuneOk{ChannelMax: 1, FrameMax: 1 << 20}), want: []string{"connection 530"}},
+		{name: "tune-ok with frames below the floor", bare: true, bytes: login(amqptest.DefaultStartOk(), &wire.ConnectionTuneOk{ChannelMax: 1, FrameMax: 100}), want: []string{"connection 530"}},
+		{name: "an unknown vhost", bare: true, bytes: login(amqptest.DefaultStartOk(), tune, &wire.ConnectionOpen{VirtualHost: "nope"}), want: []string{"connection 530"}, text: "vhost"},
+		{name: "connection.open before tune-ok", bare: true, bytes: login(amqptest.DefaultStartOk(), &wire.ConnectionOpen{VirtualHost: "/"}), want: []string{"connection 504", "connection 503", "socket"}},
 
 		{name: "a method of channel 1 on channel 0", bytes: methods(0, publish), want: []string{"connection 504", "connection 503"}},
 		{name: "a method on a channel that is not open", bytes: methods(7, publish), want: []string{"connection 504"}, text: "expected 'channel.open'"},
 		{name: "channel.open twice", bytes: methods(1, &wire.ChannelOpen{}), want: []string{"connection 504"}, text: "second 'channel.open' seen"},
 		{name: "a channel more than the limit", bytes: channels(2, 2048), want: []string{"connection 530"}, text: "number of channels opened"},
-		{name: "connection.start-ok again", bytes: methods(0, startOk()), want: []string{"connection 504"}},
+		{name: "connection.start-ok again", bytes: methods(0, amqptest.DefaultStartOk()), want: []string{"connection 504"}},
 
 		{name: "an unknown frame type", bytes: frame(9, 1, 1, 2, 3), want: []string{"connection 501"}},
 		{name: "a wrong end of frame", bytes: append(frame(wire.FrameMethod, 1, 0, 60, 0, 20)[:11], 0xCD), want: []string{"connection 501"}},

@@ -34,8 +34,7 @@ func queueSource10(name string) *wire10.Source {
 func TestAMQP10DrainOutlivesTheLeader(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 1)
-		p := c.Connect("p", c.Machines[2])
-		p.Must(&wire.ConfirmSelect{})
+		p := c.Publisher("p", c.Machines[2])
 		publishNumbered(p, "q", 1, 8)
 		k, _ := receiver10(t, c, 0, queueSource10("q"), wire10.SenderUnsettled)
 
@@ -168,11 +167,7 @@ func replyDirectly10(t *testing.T, c *Cluster, p *Script) {
 
 	// From a 1.0 responder to a 0-9-1 requester.
 	p.Must(&wire.BasicConsume{Queue: "amq.rabbitmq.reply-to", NoAck: true})
-	properties, err := wire.Properties{ReplyTo: "amq.rabbitmq.reply-to"}.Append(nil)
-	if err == nil {
-		method := wire.AppendMethodFrame(nil, channelNo, &wire.BasicPublish{RoutingKey: "requests"})
-		err = p.write(wire.AppendContent(method, channelNo, frameMax, wire.ClassBasic, properties, []byte("request")))
-	}
+	err = p.publish(&wire.BasicPublish{RoutingKey: "requests"}, wire.Properties{ReplyTo: "amq.rabbitmq.reply-to"}, "request")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -65,7 +65,7 @@ func modifyAcrossFailures(t *testing.T) {
 		k.Settle(id, id, wire10.Modified{MessageAnnotations: wire10.Map{b}})
 		k.Close()
 		c.Machines[leads].Start()
-		if !c.AwaitReady(time.Minute) || !restartAllAfterPowerCut(c) {
+		if !c.AwaitReady(time.Minute) || !c.restartAll((*Machine).Crash) {
 			return
 		}
 		k, _ = receiver10(t, c, 0, queueSource10("q"), wire10.SenderUnsettled)

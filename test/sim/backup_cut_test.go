@@ -66,8 +66,7 @@ func circulate(t *testing.T, c *Cluster, faults bool) (stop func()) {
 	durable(c, "debit", 1)
 	durable(c, "credit", 2)
 	for i, m := range c.Machines {
-		s := c.Connect("setup", m)
-		s.Must(&wire.ConfirmSelect{})
+		s := c.Publisher("setup", m)
 		for _, ring := range []string{"tx", "ack", "dead"} {
 			s.Must(&wire.QueueDeclare{Queue: name(ring, i), Durable: true,
 				Arguments: wire.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": name(ring, i+1)}})
@@ -229,8 +228,7 @@ func TestABackupWaitsForTheDeadLettersOfADeletedQueue(t *testing.T) {
 func TestPublishersContinueWhenABackupsNodeIsCutOff(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 0)
-		s := c.Connect("client", c.Machines[0])
-		s.Must(&wire.ConfirmSelect{})
+		s := c.Publisher("client", c.Machines[0])
 		defer c.delayClass(c.linksFrom(2), otherCalls, 100*time.Millisecond)()
 		status := make(chan int, 1)
 		go func() { status <- takeBackup(c.Machines[2], "", nil).Code }()

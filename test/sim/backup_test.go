@@ -107,9 +107,9 @@ func TestABackupHoldsEveryKindOfMessageAndChangesNothing(t *testing.T) {
 		}
 		due := time.Now().Add(time.Hour).UnixMilli()
 		s.PublishTo("stuck", "expired")
-		s.publishWithID("", "left", "scheduled", wire.Table{"x-deliver-at": due - 1000})
-		s.publishWithID("later", "k", "delayed", wire.Table{"x-delay": int32(3_600_000)})
-		s.publishWithID("news", "k", "headline", nil)
+		s.publishIDs("", "left", wire.Table{"x-deliver-at": due - 1000}, "scheduled")
+		s.publishIDs("later", "k", wire.Table{"x-delay": int32(3_600_000)}, "delayed")
+		s.publishIDs("news", "k", nil, "headline")
 		s.AwaitConfirms(time.Second)
 		s.api(c.Machines[0], "PUT", "/api/queues/%2F/left/scheduled/scheduled", fmt.Sprintf(`{"deliver_at":%d}`, due), new(any))
 		device := connectMQTT(t, c, 0, mc.Persistent("device"), "CONNACK")
@@ -152,8 +152,7 @@ func TestABackupHoldsEveryKindOfMessageAndChangesNothing(t *testing.T) {
 func TestABackupOutlastsCompactionAndItsLeaderButNotItsReplica(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 1)
-		s := c.Connect("client", c.Machines[0])
-		s.Must(&wire.ConfirmSelect{})
+		s := c.Publisher("client", c.Machines[0])
 		fill := func(n int) {
 			for _, number := range numbers(1, n) {
 				s.PublishTo("q", number+strings.Repeat(".", segmentBytes/4))

@@ -139,8 +139,12 @@ func (cl *Client) reply() (wire.Method, error) {
 
 // Publish sends a persistent message.
 func (cl *Client) Publish(exchange, key, body string) error {
-	b := wire.AppendMethodFrame(nil, channelNo, &wire.BasicPublish{Exchange: exchange, RoutingKey: key})
-	properties, err := wire.Properties{DeliveryMode: 2}.Append(nil)
+	return cl.publish(&wire.BasicPublish{Exchange: exchange, RoutingKey: key}, wire.Properties{DeliveryMode: 2}, body)
+}
+
+func (cl *Client) publish(to *wire.BasicPublish, p wire.Properties, body string) error {
+	b := wire.AppendMethodFrame(nil, channelNo, to)
+	properties, err := p.Append(nil)
 	if err != nil {
 		return err
 	}

@@ -2,8 +2,6 @@ package sim
 
 import (
 	"net/http"
-	"net/http/httptest"
-	"strings"
 	"testing"
 	"time"
 
@@ -14,15 +12,7 @@ import (
 func (s *Script) publishIDs(exchange, key string, headers wire.Table, ids ...string) {
 	s.tb.Helper()
 	for _, id := range ids {
-		properties, err := wire.Properties{DeliveryMode: 2, MessageID: id, Headers: headers}.Append(nil)
-		if err == nil {
-			frames := wire.AppendMethodFrame(nil, channelNo, &wire.BasicPublish{Exchange: exchange, RoutingKey: key})
-			err = s.write(wire.AppendContent(frames, channelNo, frameMax, wire.ClassBasic, properties, []byte(id)))
-		}
-		if err != nil {
-			s.tb.Fatalf("publish %s: %v", id, err)
-		}
-		s.tag++
+		s.mustPublish(&wire.BasicPublish{Exchange: exchange, RoutingKey: key}, wire.Properties{MessageID: id, Headers: headers}, id)
 	}
 }
 
@@ -56,8 +46,7 @@ func TestEveryQueueTypeDropsDuplicates(t *testing.T) {
 		} {
 			name := declare.Queue
 			declare.Arguments["x-message-deduplication"], declare.Arguments["x-cache-ttl"] = true, int32(5000)
-			k, p := c.Connect("consumer", c.Machines[0]), c.Connect("publisher", c.Machines[1])
-			p.Must(&wire.ConfirmSelect{})
+			k, p := c.Connect("consumer", c.Machines[0]), c.Publisher("publisher", c.Machines[1])
 			k.Must(declare, &wire.BasicQos{PrefetchCount: 10}, &wire.BasicConsume{Queue: name, ConsumerTag: "c"})
 			p.publishIDs("", name, nil, "a", "a", "b")
 			k.Deliveries(2, time.Second)
@@ -90,8 +79,7 @@ func TestWindowsSurviveFailoverAndRestart(t *testing.T) {
 		other := c.Machines[c.other(leader)]
 		var p *Script
 		publish := func(ids ...string) {
-			p = c.Connect("publisher", other)
-			p.Must(&wire.ConfirmSelect{})
+			p = c.Publisher("publisher", other)
 			p.publishIDs("", "q", nil, ids...)
 			p.publishIDs("x", "", nil, ids...)
 		}
@@ -157,8 +145,7 @@ func TestADeduplicatingExchangeAffectsOnlyItsOwnPaths(t *testing.T) {
 			&wire.QueueDeclare{Queue: "once", Durable: true}, &wire.QueueDeclare{Queue: "all", Durable: true},
 			&wire.ExchangeBind{Source: "amq.fanout", Destination: "x"},
 			&wire.QueueBind{Exchange: "x", Queue: "once"}, &wire.QueueBind{Exchange: "amq.fanout", Queue: "all"})
-		p := c.Connect("publisher", m)
-		p.Must(&wire.ConfirmSelect{})
+		p := c.Publisher("publisher", m)
 		p.publishIDs("amq.fanout", "", nil, "a", "a", "b")
 		p.publishIDs("", "once", nil, "a")
 		p.expectStored(m, "once", "a b a")
@@ -174,9 +161,8 @@ func TestADeduplicatingExchangeAffectsOnlyItsOwnPaths(t *testing.T) {
 		p.Must(&wire.ExchangeDelete{Exchange: "x"})
 		c.Await(15*time.Second, "the exchange's window is released", func() bool { return p.windowStats(m, "once") == windowStats{3, 0} })
 
-		rec := httptest.NewRecorder()
-		m.Node().API().ServeHTTP(rec, httptest.NewRequest("PUT", "/api/policies/%2F/p",
-			strings.NewReader(`{"pattern": "^all$", "definition": {"message-deduplication": true}}`)))
+		rec := m.request("PUT", "/api/policies/%2F/p",
+			`{"pattern": "^all$", "definition": {"message-deduplication": true}}`)
 		if rec.Code != http.StatusCreated {
 			t.Fatalf("set the policy: %d %s", rec.Code, rec.Body)
 		}

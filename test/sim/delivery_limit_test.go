@@ -2,7 +2,6 @@ package sim
 
 import (
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -19,9 +18,8 @@ func TestEveryReturnCountsWithThe42Rule(t *testing.T) {
 			setup.Must(&wire.QueueDeclare{Queue: name + ".dead", Durable: true}, &wire.QueueDeclare{Queue: name, Durable: true, Arguments: wire.Table{
 				"x-queue-type": "quorum", "x-delivery-limit": int32(5), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": name + ".dead"}})
 		}
-		rec := httptest.NewRecorder()
-		c.Machines[0].Node().API().ServeHTTP(rec, httptest.NewRequest(http.MethodPut, "/api/operator-policies/%2F/p",
-			strings.NewReader(`{"pattern":"^old$","apply-to":"queues","definition":{"delivery-count-semantics":"4.2"}}`)))
+		rec := c.Machines[0].request(http.MethodPut, "/api/operator-policies/%2F/p",
+			`{"pattern":"^old$","apply-to":"queues","definition":{"delivery-count-semantics":"4.2"}}`)
 		if rec.Code != http.StatusCreated {
 			t.Fatalf("set the policy: %d %s", rec.Code, rec.Body)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
@@ -60,6 +61,30 @@ func (c *Cluster) finish(t *testing.T) {
 	c.Close()
 }
 
+// request calls the node's HTTP API directly.
+func (m *Machine) request(method, path, body string) *httptest.ResponseRecorder {
+	response := httptest.NewRecorder()
+	m.Node().API().ServeHTTP(response, httptest.NewRequest(method, path, strings.NewReader(body)))
+	return response
+}
+
+func (m *Machine) halt(powerLoss bool) {
+	if powerLoss {
+		m.Crash()
+	} else {
+		m.Kill()
+	}
+}
+
+// restartAll stops every machine in the given way, starts them, and reports whether they become ready.
+func (c *Cluster) restartAll(stop func(*Machine)) bool {
+	for _, m := range c.Machines {
+		stop(m)
+	}
+	c.Start()
+	return c.AwaitReady(time.Minute)
+}
+
 // durable declares a queue that is led by machine i.
 func durable(c *Cluster, name string, i int) {
 	c.tb.Helper()
@@ -78,8 +103,7 @@ func TestLeaderKilledWithBatchesInFlight(t *testing.T) {
 		t.Run(fmt.Sprintf("power cut %v", dark), func(t *testing.T) {
 			directed(t, func(t *testing.T, c *Cluster) {
 				durable(c, "q", 1)
-				p := c.Connect("p", c.Machines[0])
-				p.Must(&wire.ConfirmSelect{})
+				p := c.Publisher("p", c.Machines[0])
 				const rounds, each = 5, 60
 				n := 0
 				for range rounds {
@@ -147,18 +171,13 @@ func TestConsumersNodeDies(t *testing.T) {
 				durable(c, "q", 1)
 				k := c.Connect("k", c.Machines[0])
 				k.Must(&wire.BasicQos{PrefetchCount: 3}, &wire.BasicConsume{Queue: "q", ConsumerTag: "c"})
-				p := c.Connect("p", c.Machines[2])
-				p.Must(&wire.ConfirmSelect{})
+				p := c.Publisher("p", c.Machines[2])
 				p.PublishTo("q", numbers(1, 5)...)
 				p.AwaitConfirms(5 * time.Second)
 				if got := k.Deliveries(3, 5*time.Second); got != "1 2 3" {
 					t.Fatalf("the first consumer has %q", got)
 				}
-				if dark {
-					c.Machines[0].Crash()
-				} else {
-					c.Machines[0].Kill()
-				}
+				c.Machines[0].halt(dark)
 				other := c.Connect("other", c.Machines[2])
 				time.Sleep(20 * time.Second)
 				other.Must(&wire.BasicConsume{Queue: "q", ConsumerTag: "c"})
@@ -177,8 +196,7 @@ func TestLeadershipMovesUnderUnacknowledgedMessages(t *testing.T) {
 		t.Run(how, func(t *testing.T) {
 			directed(t, func(t *testing.T, c *Cluster) {
 				durable(c, "q", 1)
-				p := c.Connect("p", c.Machines[0])
-				p.Must(&wire.ConfirmSelect{})
+				p := c.Publisher("p", c.Machines[0])
 				var ks []*Script // the first two hold messages; the third could have more
 				for i, prefetch := range []uint16{3, 3, 100} {
 					k := c.Connect(fmt.Sprint("k", i), c.Machines[i%2*2])
@@ -255,11 +273,7 @@ func TestAllStopAndStartInAnyOrder(t *testing.T) {
 						time.Sleep(2 * time.Second)
 						over := c.faults.begin()
 						for _, m := range c.Machines {
-							if dark {
-								m.Crash()
-							} else {
-								m.Kill()
-							}
+							m.halt(dark)
 						}
 						for _, i := range order {
 							time.Sleep(time.Second)
@@ -321,16 +335,11 @@ func TestMinority(t *testing.T) {
 		t.Run(fmt.Sprintf("power cut %v", dark), func(t *testing.T) {
 			directed(t, func(t *testing.T, c *Cluster) {
 				durable(c, "q", 0)
-				p := c.Connect("p", c.Machines[0])
-				p.Must(&wire.ConfirmSelect{})
+				p := c.Publisher("p", c.Machines[0])
 				k := c.Connect("k", c.Machines[0])
 				k.Must(&wire.BasicConsume{Queue: "q", ConsumerTag: "c"})
 				for _, m := range c.Machines[1:] {
-					if dark {
-						m.Crash()
-					} else {
-						m.Kill()
-					}
+					m.halt(dark)
 				}
 				p.PublishTo("q", numbers(1, 5)...)
 				began := time.Now()
@@ -400,8 +409,7 @@ func TestWithoutAMajorityPublishesFailInTime(t *testing.T) {
 			m.Start()
 		}
 		c.AwaitReady(time.Minute)
-		s := c.Connect("s", c.Machines[0])
-		s.Must(&wire.ConfirmSelect{})
+		s := c.Publisher("s", c.Machines[0])
 		s.PublishTo("q", "6")
 		s.AwaitConfirms(30 * time.Second)
 		s.Must(&wire.BasicConsume{Queue: "q", ConsumerTag: "c"})

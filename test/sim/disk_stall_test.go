@@ -25,8 +25,7 @@ func stallDisk(m *Machine) (resume func()) {
 // publishersOnAllNodes returns one client in confirm mode per node.
 func publishersOnAllNodes(c *Cluster) (list []*Script) {
 	for _, m := range c.Machines {
-		p := c.Connect("p-"+m.Name, m)
-		p.Must(&wire.ConfirmSelect{})
+		p := c.Publisher("p-"+m.Name, m)
 		list = append(list, p)
 	}
 	return list

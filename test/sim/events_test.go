@@ -3,7 +3,6 @@ package sim
 import (
 	"context"
 	"fmt"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -118,8 +117,7 @@ func TestTheFirehoseCoversAllNodesAndProtocols(t *testing.T) {
 		}
 
 		third.Stop()
-		rec := httptest.NewRecorder()
-		first.Node().API().ServeHTTP(rec, httptest.NewRequest("PUT", "/api/vhosts/%2F", strings.NewReader(`{"tracing":false}`)))
+		rec := first.request("PUT", "/api/vhosts/%2F", `{"tracing":false}`)
 		if warning := rec.Header().Get("Warning"); rec.Code != 204 || !strings.HasSuffix(warning, ": "+third.Name+`"`) {
 			t.Errorf("with a stopped node: %d %s", rec.Code, warning)
 		}

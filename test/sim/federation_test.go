@@ -67,9 +67,7 @@ func (c *Cluster) federationSubscriber(m *Machine, key string) *Script {
 
 func (s *Script) publishToTopic(key string, bodies ...string) {
 	s.tb.Helper()
-	for _, body := range bodies {
-		s.publishWithID("amq.topic", key, body, nil)
-	}
+	s.publishIDs("amq.topic", key, nil, bodies...)
 	s.AwaitConfirms(time.Minute)
 }
 
@@ -86,8 +84,7 @@ func TestAnExchangeLinkLosesNothingThroughFailuresAndPauses(t *testing.T) {
 		owner := slices.IndexFunc(c.Machines, func(m *Machine) bool { return strings.HasSuffix(link.Node, m.Name) })
 		operator := c.Machines[(owner+1)%3]
 
-		publisher := up.Connect("publisher", source)
-		publisher.Must(&wire.ConfirmSelect{})
+		publisher := up.Publisher("publisher", source)
 		publisher.publishToTopic("unwanted", "0")
 		publisher.publishToTopic("wanted", numbers(1, 60)...)
 		time.Sleep(time.Second) // the rate limit keeps the link busy
@@ -200,7 +197,7 @@ func TestAnExchangeLinkTellsItsOwnClusterFromOneWithTheSameName(t *testing.T) {
 		s := site.federationSubscriber(m, "key")
 		site.federateFrom(site, federationPassword, `,"exchange":"amq.direct"`)
 		site.awaitFederation(m, "running", "")
-		s.publishWithID("amq.direct", "key", "1", nil)
+		s.publishIDs("amq.direct", "key", nil, "1")
 		site.Await(time.Minute, "the message arrives", func() bool { return s.browsed(m, "q") == "1" })
 	})
 }

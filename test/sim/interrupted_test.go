@@ -2,7 +2,6 @@ package sim
 
 import (
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -14,16 +13,14 @@ import (
 func TestRequeuesByTheBrokerNeverReachTheDeliveryLimit(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		call := func(method, path, body string) {
-			rec := httptest.NewRecorder()
-			c.Machines[2].Node().API().ServeHTTP(rec, httptest.NewRequest(method, "/api/"+path, strings.NewReader(body)))
+			rec := c.Machines[2].request(method, "/api/"+path, body)
 			if rec.Code >= http.StatusMultipleChoices {
 				t.Fatalf("%s %s: %d %s", method, path, rec.Code, rec.Body)
 			}
 		}
 		call(http.MethodPut, "operator-policies/%2F/p", `{"pattern":"^4.2$","apply-to":"queues","definition":{"delivery-count-semantics":"4.2"}}`)
 		queues := map[string]string{"4.2": "quorum", "4.3": "quorum", "classic": "classic", "transient": "classic"}
-		setup := c.Connect("setup", c.Machines[0])
-		setup.Must(&wire.ConfirmSelect{})
+		setup := c.Publisher("setup", c.Machines[0])
 		for name, kind := range queues {
 			setup.Must(&wire.QueueDeclare{Queue: name, Durable: name != "transient", Arguments: wire.Table{
 				"x-queue-type": kind, "x-delivery-limit": int32(0), "x-consumer-timeout": int32(20_000)}})

@@ -87,8 +87,7 @@ func drainWithSelector10(t *testing.T, c *Cluster) {
 		consumers = append(consumers, k)
 	}
 	// The subscription stores unselected messages only if they come from another protocol.
-	old := c.Connect("publisher", c.Machines[0])
-	old.Must(&wire.ConfirmSelect{})
+	old := c.Publisher("publisher", c.Machines[0])
 	for _, to := range []*wire.BasicPublish{{RoutingKey: "many"}, {Exchange: "amq.topic", RoutingKey: "news"}} {
 		publishNumberedTo(old, to, 1, 320)
 	}

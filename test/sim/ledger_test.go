@@ -26,7 +26,7 @@ func TestTheLedgerSurvivesFailover(t *testing.T) {
 		other := c.Machines[c.other(leader)]
 		p.expectLedger(other, "q", `{"stored":0,"held":0,"removed":0,"acknowledged":0,"moved":0,"discarded":{},"dead_lettered":{},"dead_letters":{},"duplicates":0}`)
 		p.PublishTo("q", "1", "2", "3", "4", "5")
-		p.publishWithID("", "q", "scheduled", wire.Table{"x-deliver-at": time.Now().Add(time.Hour).UnixMilli()})
+		p.publishIDs("", "q", wire.Table{"x-deliver-at": time.Now().Add(time.Hour).UnixMilli()}, "scheduled")
 		p.AwaitConfirms(time.Second)
 		p.api(other, "POST", "/api/warren/queues/%2F/q/messages/delete", `{"numbers":[2]}`, new(any))
 		p.api(other, "POST", "/api/warren/queues/%2F/q/messages/move", `{"numbers":[3],"to":{"queue":"other"}}`, new(any))

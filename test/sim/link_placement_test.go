@@ -84,11 +84,7 @@ func TestAnImportedShovelStaysPausedAcrossARestart(t *testing.T) {
 		mustCall(t, m, http.MethodPost, "/api/definitions", strings.Replace(file, `"name"`, `"paused":"yes","name"`, 1), http.StatusBadRequest, nil)
 		c.change(m, "POST", "/api/definitions?links=paused", file)
 		awaitLinks(t, m, 5*time.Second, map[string]int{m.Name + " paused": 1})
-		for _, m := range c.Machines {
-			m.Kill()
-		}
-		c.Start()
-		c.AwaitReady(time.Minute)
+		c.restartAll((*Machine).Kill)
 		c.change(m, "POST", "/api/definitions", file)
 		time.Sleep(5 * time.Second)
 		mustCall(t, m, http.MethodDelete, "/api/warren/links/%2F/shovel/s/restart", "", http.StatusBadRequest, nil)

@@ -3,7 +3,6 @@ package sim
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -72,8 +71,7 @@ func TestQueuesGoOnWithWhatIsLeft(t *testing.T) {
 			return
 		}
 		durable(c, "q", 0)
-		p := c.Connect("p", c.Machines[0])
-		p.Must(&wire.ConfirmSelect{})
+		p := c.Publisher("p", c.Machines[0])
 		p.PublishTo("q", numbers(1, 20)...)
 		p.AwaitConfirms(5 * time.Second)
 		id := groupOf(c.Machines[0], "q").ID
@@ -91,8 +89,7 @@ func TestQueuesGoOnWithWhatIsLeft(t *testing.T) {
 			t.Fatalf("%s leads one of three replicas", leader)
 		}
 		recovery := func(method, path string) (int, string) {
-			answer := httptest.NewRecorder()
-			c.Machines[0].Node().API().ServeHTTP(answer, httptest.NewRequest(method, "/api/warren/recovery"+path, nil))
+			answer := c.Machines[0].request(method, "/api/warren/recovery"+path, "")
 			return answer.Code, answer.Body.String()
 		}
 		for _, g := range c.Machines[0].Node().Status().Groups {
@@ -129,8 +126,7 @@ func TestQueuesGoOnWithWhatIsLeft(t *testing.T) {
 func TestANodeWithDamagedDefinitionsIsFilled(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 2)
-		p := c.Connect("p", c.Machines[0])
-		p.Must(&wire.ConfirmSelect{})
+		p := c.Publisher("p", c.Machines[0])
 		p.PublishTo("q", numbers(1, 20)...)
 		p.AwaitConfirms(5 * time.Second)
 		p.Abort()
@@ -165,8 +161,7 @@ func TestANodeWithDamagedDefinitionsIsFilled(t *testing.T) {
 func TestANodeGoesOnAlone(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 1)
-		p := c.Connect("p", c.Machines[0])
-		p.Must(&wire.ConfirmSelect{})
+		p := c.Publisher("p", c.Machines[0])
 		p.PublishTo("q", numbers(1, 20)...)
 		p.AwaitConfirms(5 * time.Second)
 		p.Abort()
@@ -188,8 +183,7 @@ func TestANodeGoesOnAlone(t *testing.T) {
 		if !c.Await(time.Minute, "it serves alone", func() bool { return left.Node() != nil }) {
 			return
 		}
-		p = c.Connect("p again", left)
-		p.Must(&wire.ConfirmSelect{})
+		p = c.Publisher("p again", left)
 		p.PublishTo("q", "21")
 		p.AwaitConfirms(30 * time.Second)
 

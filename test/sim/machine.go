@@ -268,7 +268,7 @@ func (m *Machine) config(p *process) node.Config {
 		Name: m.Name, DataDir: "/data", Listen: m.host + amqpPort, Gossip: m.host + gossipPort, Peer: m.host + peerPort,
 		Expect: len(m.c.Machines), LoopbackUsers: []string{}, StopTimeout: 10 * time.Second, StallTimeout: m.c.stallTimeout,
 		TransientBytes: transientBytes, ReplicateTransient: m.c.replicateTransient, ClusterLimits: m.c.clusterLimits,
-		Logger: slog.New(&nodeHandler{m.c.log, m.Name, p}),
+		Logger: slog.New(&nodeHandler{record: m.c.log, name: m.Name, p: p}),
 		World: node.World{
 			Identity: func(string, string) (node.Identity, error) { return identity{m.disk.incarnation, m.disk.epoch}, nil },
 			FS:       p.files,

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -13,18 +12,9 @@ import (
 // publishKeyed publishes messages whose header key is the first letter of their body, and waits for their confirms.
 func publishKeyed(c *Cluster, m *Machine, queue, bodies string) {
 	c.tb.Helper()
-	s := c.Connect("publisher", m)
-	s.Must(&wire.ConfirmSelect{})
+	s := c.Publisher("publisher", m)
 	for body := range strings.FieldsSeq(bodies) {
-		properties, err := wire.Properties{DeliveryMode: 2, Headers: wire.Table{"key": body[:1]}}.Append(nil)
-		if err != nil {
-			c.tb.Fatal(err)
-		}
-		frames := wire.AppendMethodFrame(nil, channelNo, &wire.BasicPublish{RoutingKey: queue})
-		if err := s.write(wire.AppendContent(frames, channelNo, frameMax, wire.ClassBasic, properties, []byte(body))); err != nil {
-			c.tb.Fatal(err)
-		}
-		s.tag++
+		s.mustPublish(&wire.BasicPublish{RoutingKey: queue}, wire.Properties{Headers: wire.Table{"key": body[:1]}}, body)
 	}
 	s.AwaitConfirms(10 * time.Second)
 	s.Abort()
@@ -45,16 +35,6 @@ func wantReceived(t *testing.T, what string, s *Script, want string) {
 	if got := s.Deliveries(0, 0); got != want {
 		t.Fatalf("%s: got %q, want %q", what, got, want)
 	}
-}
-
-func restartEveryMachine(c *Cluster) {
-	for _, m := range c.Machines {
-		m.Kill()
-	}
-	for _, m := range c.Machines {
-		m.Start()
-	}
-	c.AwaitReady(time.Minute)
 }
 
 func TestMessageGroupsSurviveFailoverAndRestart(t *testing.T) {
@@ -90,7 +70,7 @@ func TestMessageGroupsSurviveFailoverAndRestart(t *testing.T) {
 
 		c.Machines[0].Start()
 		c.AwaitReady(time.Minute)
-		restartEveryMachine(c)
+		c.restartAll((*Machine).Kill)
 		wantReceived(t, "after the restart", consumeWith(c, c.Machines[1], "q", 1, nil), "a2*")
 		wantReceived(t, "after the restart", consumeWith(c, c.Machines[2], "q", 10, nil), "b1* b2* c1*")
 	})
@@ -142,14 +122,13 @@ func TestQueueFiltersSurviveFailoverAndRestart(t *testing.T) {
 		wantReceived(t, "after the failover", red, "r1 r2")
 		c.Machines[0].Start()
 		c.AwaitReady(time.Minute)
-		restartEveryMachine(c)
+		c.restartAll((*Machine).Kill)
 		c.Await(time.Minute, "the cluster is complete", c.settled)
 		red = consumeWith(c, c.Machines[1], "q", 10, selectRed)
 		wantReceived(t, "after the restart", red, "r1* r2*")
 
-		rec := httptest.NewRecorder()
-		c.Machines[2].Node().API().ServeHTTP(rec, httptest.NewRequest(http.MethodPut, "/api/policies/%2F/groups",
-			strings.NewReader(`{"pattern":"^q$","definition":{"group-key":"header:key"}}`)))
+		rec := c.Machines[2].request(http.MethodPut, "/api/policies/%2F/groups",
+			`{"pattern":"^q$","definition":{"group-key":"header:key"}}`)
 		if rec.Code != http.StatusCreated {
 			t.Fatalf("set the policy: %d %s", rec.Code, rec.Body)
 		}

@@ -1,9 +1,8 @@
 package sim
 
 import (
-	"encoding/json"
 	"fmt"
-	"net/http/httptest"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -14,14 +13,7 @@ import (
 // api asks a node's HTTP API as its operator does.
 func (s *Script) api(m *Machine, method, path, body string, answer any) {
 	s.tb.Helper()
-	rec := httptest.NewRecorder()
-	m.Node().API().ServeHTTP(rec, httptest.NewRequest(method, path, strings.NewReader(body)))
-	if rec.Code != 200 {
-		s.tb.Fatalf("%s %s: %d %s", method, path, rec.Code, rec.Body)
-	}
-	if err := json.Unmarshal(rec.Body.Bytes(), answer); err != nil {
-		s.tb.Fatal(err)
-	}
+	mustCall(s.tb, m, method, path, body, http.StatusOK, answer)
 }
 
 // browsed are a queue's messages as a node shows them, page by page.
@@ -158,9 +150,7 @@ func TestADelayedMessageOutlivesItsNodes(t *testing.T) {
 				}
 				end(c.Machines[0])
 				end(c.Machines[2])
-				for _, m := range c.Machines {
-					m.Start()
-				}
+				c.Start()
 				if !c.AwaitReady(time.Minute) {
 					return
 				}

@@ -2,8 +2,6 @@ package sim
 
 import (
 	"net/http"
-	"net/http/httptest"
-	"strings"
 	"testing"
 	"time"
 
@@ -13,8 +11,7 @@ import (
 // change sends a request that has no response body to a node's HTTP API.
 func (c *Cluster) change(m *Machine, method, path, body string) {
 	c.tb.Helper()
-	rec := httptest.NewRecorder()
-	m.Node().API().ServeHTTP(rec, httptest.NewRequest(method, path, strings.NewReader(body)))
+	rec := m.request(method, path, body)
 	if rec.Code != http.StatusCreated && rec.Code != http.StatusNoContent {
 		c.tb.Fatalf("%s %s: %d %s", method, path, rec.Code, rec.Body)
 	}

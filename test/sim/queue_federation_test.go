@@ -109,8 +109,7 @@ func TestAQueueLinkLosesNothingWhenNodesFail(t *testing.T) {
 		durable(c, "q", 2)
 		link := c.federateQueueFrom(up, `,"max-message-rate":20`)
 		owner := slices.IndexFunc(c.Machines, func(m *Machine) bool { return strings.HasSuffix(link.Node, m.Name) })
-		publisher := up.Connect("publisher", up.Machines[0])
-		publisher.Must(&wire.ConfirmSelect{})
+		publisher := up.Publisher("publisher", up.Machines[0])
 		publisher.PublishTo("q", numbers(1, 200)...)
 		publisher.AwaitConfirms(time.Minute)
 		consumer := acker{Script: c.Connect("consumer", c.Machines[(owner+1)%2])}

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -13,8 +12,7 @@ import (
 
 // flood publishes n messages in the background, because the node stops reading while a quota delays them.
 func (c *Cluster) flood(m *Machine, queue, body string, n int) *Script {
-	s := c.Connect("flood", m)
-	s.Must(&wire.ConfirmSelect{})
+	s := c.Publisher("flood", m)
 	go func() {
 		for range n {
 			if s.Publish("", queue, body) != nil {
@@ -99,9 +97,8 @@ func TestAStorageQuotaSurvivesFailoverAndRestart(t *testing.T) {
 			p := c.flood(here, "q", body, 15)
 			expectBlocked("at first", p, 10)
 			if strings.HasPrefix(tenant, "vhost") { // the operator is not guest
-				rec := httptest.NewRecorder()
-				here.Node().API().ServeHTTP(rec, httptest.NewRequest("POST", "/api/exchanges/%2F/amq.default/publish",
-					strings.NewReader(`{"routing_key":"q","payload":"x","payload_encoding":"string","properties":{}}`)))
+				rec := here.request("POST", "/api/exchanges/%2F/amq.default/publish",
+					`{"routing_key":"q","payload":"x","payload_encoding":"string","properties":{}}`)
 				if rec.Code != http.StatusTooManyRequests || !strings.Contains(rec.Body.String(), reason) {
 					t.Errorf("a publish through the HTTP API: %d %s", rec.Code, rec.Body)
 				}

@@ -3,7 +3,6 @@ package sim
 import (
 	"encoding/json"
 	"net/http"
-	"net/http/httptest"
 	"testing"
 	"time"
 
@@ -22,12 +21,6 @@ func awaitReadiness(t *testing.T, m *Machine) {
 			t.Fatalf("%s is not ready after a minute", m.Name)
 		}
 	}
-}
-
-func apiGet(m *Machine, path string) *httptest.ResponseRecorder {
-	response := httptest.NewRecorder()
-	m.Node().API().ServeHTTP(response, httptest.NewRequest(http.MethodGet, path, nil))
-	return response
 }
 
 // mustAllBeLed checks that every queue group and the meta group work.
@@ -73,7 +66,7 @@ func TestReadinessDoesNotWaitForANodeThatIsDown(t *testing.T) {
 					NodeFailures int `json:"node_failures"`
 				} `json:"failure_tolerance"`
 			}
-			if err := json.Unmarshal(apiGet(c.Machines[0], "/api/warren/cluster").Body.Bytes(), &cluster); err != nil {
+			if err := json.Unmarshal(c.Machines[0].request(http.MethodGet, "/api/warren/cluster", "").Body.Bytes(), &cluster); err != nil {
 				t.Fatal(err)
 			}
 			return cluster.Tolerance.NodeFailures

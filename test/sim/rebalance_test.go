@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -23,10 +22,9 @@ func fiveNodes(c *Cluster) {
 }
 
 // mustCall sends a request to a node's HTTP API, and decodes the response into result unless that is nil.
-func mustCall(t *testing.T, m *Machine, method, path, body string, code int, result any) {
+func mustCall(t testing.TB, m *Machine, method, path, body string, code int, result any) {
 	t.Helper()
-	response := httptest.NewRecorder()
-	m.Node().API().ServeHTTP(response, httptest.NewRequest(method, path, strings.NewReader(body)))
+	response := m.request(method, path, body)
 	if response.Code != code {
 		t.Fatalf("%s %s: %d %s, want %d", method, path, response.Code, response.Body, code)
 	}

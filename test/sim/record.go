@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -44,6 +45,7 @@ func (r *record) String() string {
 type nodeHandler struct {
 	record *record
 	name   string
+	attrs  []slog.Attr
 	p      *process // nil: the simulation itself
 }
 
@@ -54,6 +56,7 @@ func (h *nodeHandler) Enabled(_ context.Context, l slog.Level) bool {
 func (h *nodeHandler) Handle(_ context.Context, r slog.Record) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%9.4f %-4s %-5s %s", r.Time.Sub(h.record.began).Seconds(), h.name, r.Level, r.Message)
+	r.AddAttrs(h.attrs...)
 	r.Attrs(func(a slog.Attr) bool {
 		fmt.Fprintf(&b, " %s=%v", a.Key, a.Value)
 		return true
@@ -62,24 +65,10 @@ func (h *nodeHandler) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-func (h *nodeHandler) WithAttrs(attrs []slog.Attr) slog.Handler { return &attrHandler{h, attrs} }
-func (h *nodeHandler) WithGroup(string) slog.Handler            { return h }
-
-// attrHandler adds what a logger was given with With.
-type attrHandler struct {
-	h     *nodeHandler
-	attrs []slog.Attr
+func (h *nodeHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	derived := *h
+	derived.attrs = slices.Concat(h.attrs, attrs)
+	return &derived
 }
 
-func (h *attrHandler) Enabled(ctx context.Context, l slog.Level) bool { return h.h.Enabled(ctx, l) }
-
-func (h *attrHandler) Handle(ctx context.Context, r slog.Record) error {
-	r.AddAttrs(h.attrs...)
-	return h.h.Handle(ctx, r)
-}
-
-func (h *attrHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return &attrHandler{h.h, append(append([]slog.Attr(nil), h.attrs...), attrs...)}
-}
-
-func (h *attrHandler) WithGroup(string) slog.Handler { return h }
+func (h *nodeHandler) WithGroup(string) slog.Handler { return h }

@@ -182,8 +182,7 @@ func TestEveryKindOfDeclareRenewsExpiry(t *testing.T) {
 // queue or a new one, but that queue must keep the message that is confirmed next.
 func TestDeclareRacingWithExpiryKeepsConfirmedMessages(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
-		owner, s := c.Connect("owner", c.Machines[0]), c.Connect("client", c.Machines[1])
-		s.Must(&wire.ConfirmSelect{})
+		owner, s := c.Connect("owner", c.Machines[0]), c.Publisher("client", c.Machines[1])
 		for offset := -3 * time.Millisecond; offset <= 3*time.Millisecond; offset += 500 * time.Microsecond {
 			declare := &wire.QueueDeclare{Queue: fmt.Sprint("q", offset), Durable: true, Arguments: wire.Table{"x-expires": int32(300)}}
 			owner.Must(declare)

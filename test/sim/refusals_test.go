@@ -59,8 +59,7 @@ func TestConfirmsResumeAtOnceAfterAKill(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		for i, victim := range c.Machines {
 			durable(c, victim.Name, i)
-			p := c.Connect("p", c.Machines[(i+1)%len(c.Machines)])
-			p.Must(&wire.ConfirmSelect{})
+			p := c.Publisher("p", c.Machines[(i+1)%len(c.Machines)])
 			victim.Kill()
 			p.PublishTo(victim.Name, "1")
 			if took := p.AwaitConfirms(5 * time.Second); took > 300*time.Millisecond {

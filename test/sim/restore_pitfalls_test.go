@@ -15,8 +15,7 @@ import (
 func onOneNode(t *testing.T, f func(t *testing.T, c *Cluster, node restoreNode, s *Script)) {
 	synctest.Test(t, func(t *testing.T) {
 		inCluster(t, 1, func(c *Cluster) {
-			s := c.Connect("client", c.Machines[0])
-			s.Must(&wire.ConfirmSelect{})
+			s := c.Publisher("client", c.Machines[0])
 			f(t, c, restoreNode{m: c.Machines[0]}, s)
 		})
 	})

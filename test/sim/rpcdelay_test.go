@@ -3,8 +3,6 @@ package sim
 import (
 	"testing"
 	"time"
-
-	"github.com/warrenmq/warren/broker/wire"
 )
 
 // A confirm waits for appends and not for heartbeats, so its latency shows which class is delayed.
@@ -12,8 +10,7 @@ func TestHeartbeatsAndAppendsAreDelayedIndependently(t *testing.T) {
 	const delay = 200 * time.Millisecond
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 0)
-		p := c.Connect("p", c.Machines[0])
-		p.Must(&wire.ConfirmSelect{})
+		p := c.Publisher("p", c.Machines[0])
 		for class, slow := range []bool{heartbeats: false, appends: true, otherCalls: false} {
 			restore := c.delayClass(c.linksFrom(0), rpcClass(class), delay)
 			p.PublishTo("q", "m")

@@ -9,22 +9,6 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// publishWithID publishes a message whose body is its ID.
-func (s *Script) publishWithID(exchange, key, id string, headers wire.Table) {
-	s.tb.Helper()
-	properties, err := wire.Properties{DeliveryMode: 2, MessageID: id, Headers: headers}.Append(nil)
-	if err != nil {
-		s.tb.Fatal(err)
-	}
-	s.mu.Lock()
-	s.tag++
-	s.mu.Unlock()
-	frames := wire.AppendMethodFrame(nil, channelNo, &wire.BasicPublish{Exchange: exchange, RoutingKey: key})
-	if err := s.write(wire.AppendContent(frames, channelNo, frameMax, wire.ClassBasic, properties, []byte(id))); err != nil {
-		s.tb.Fatal(err)
-	}
-}
-
 // expectAt checks that the deliveries so far become want at the due time, or up to a second later.
 func (s *Script) expectAt(due time.Time, before, want string) {
 	s.tb.Helper()
@@ -45,9 +29,9 @@ func TestScheduledMessagesSurviveFailoverAndRestart(t *testing.T) {
 		leads := c.Leads("q")
 		other := c.Machines[(leads+1)%3]
 		first, second := time.Now().Add(20*time.Second), time.Now().Add(90*time.Second)
-		s.publishWithID("", "q", "second", wire.Table{"x-deliver-at": first.UnixMilli()})
-		s.publishWithID("", "q", "first", wire.Table{"x-deliver-at": strconv.FormatInt(first.UnixMilli(), 10)})
-		s.publishWithID("", "q", "canceled", wire.Table{"x-deliver-at": first})
+		s.publishIDs("", "q", wire.Table{"x-deliver-at": first.UnixMilli()}, "second")
+		s.publishIDs("", "q", wire.Table{"x-deliver-at": strconv.FormatInt(first.UnixMilli(), 10)}, "first")
+		s.publishIDs("", "q", wire.Table{"x-deliver-at": first}, "canceled")
 		s.AwaitConfirms(5 * time.Second)
 		s.Abort()
 
@@ -73,9 +57,7 @@ func TestScheduledMessagesSurviveFailoverAndRestart(t *testing.T) {
 
 		other.Crash()
 		c.Machines[(leads+2)%3].Crash()
-		for _, m := range c.Machines {
-			m.Start()
-		}
+		c.Start()
 		if !c.AwaitReady(time.Minute) {
 			return
 		}
@@ -99,12 +81,12 @@ func TestSchedulingOnOtherQueueTypesAndExchanges(t *testing.T) {
 			&wire.BasicConsume{Queue: "transient", ConsumerTag: "t"}, &wire.BasicConsume{Queue: "stream", ConsumerTag: "s"})
 		start := time.Now()
 		at := func(seconds time.Duration) time.Time { return start.Add(seconds * time.Second) }
-		s.publishWithID("", "full", "refused", wire.Table{"x-deliver-at": at(60).UnixMilli()})
-		s.publishWithID("", "transient", "a", wire.Table{"x-deliver-at": at(5).UnixMilli()})
-		s.publishWithID("", "stream", "b", wire.Table{"x-deliver-at": at(10).UnixMilli()})
-		s.publishWithID("later", "", "both", wire.Table{"x-deliver-at": at(15).UnixMilli(), "x-delay": int32(8000)})
-		s.publishWithID("later", "", "moved", wire.Table{"x-delay": int32(8000)})
-		s.publishWithID("later", "", "canceled", wire.Table{"x-delay": int32(8000)})
+		s.publishIDs("", "full", wire.Table{"x-deliver-at": at(60).UnixMilli()}, "refused")
+		s.publishIDs("", "transient", wire.Table{"x-deliver-at": at(5).UnixMilli()}, "a")
+		s.publishIDs("", "stream", wire.Table{"x-deliver-at": at(10).UnixMilli()}, "b")
+		s.publishIDs("later", "", wire.Table{"x-deliver-at": at(15).UnixMilli(), "x-delay": int32(8000)}, "both")
+		s.publishIDs("later", "", wire.Table{"x-delay": int32(8000)}, "moved")
+		s.publishIDs("later", "", wire.Table{"x-delay": int32(8000)}, "canceled")
 		time.Sleep(2 * time.Second)
 		var changed struct{ Count int }
 		s.api(c.Machines[1], "PUT", "/api/exchanges/%2F/later/scheduled/moved", fmt.Sprintf(`{"deliver_at":%d}`, at(20).UnixMilli()), &changed)
@@ -122,7 +104,7 @@ func TestAScheduledMessageIsDeduplicatedOnlyWhenItIsPublished(t *testing.T) {
 		s.Must(&wire.QueueDeclare{Queue: "q", Durable: true, Arguments: wire.Table{"x-message-deduplication": true}}, &wire.BasicConsume{Queue: "q", ConsumerTag: "c"})
 		due := time.Now().Add(5 * time.Second)
 		for _, id := range []string{"a", "a", "b"} {
-			s.publishWithID("", "q", id, wire.Table{"x-deliver-at": due.UnixMilli()})
+			s.publishIDs("", "q", wire.Table{"x-deliver-at": due.UnixMilli()}, id)
 		}
 		s.expectAt(due, "", "a b")
 	})

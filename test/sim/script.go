@@ -34,6 +34,14 @@ func (c *Cluster) Connect(host string, m *Machine) *Script {
 	return s
 }
 
+// Publisher is like Connect, but also turns on confirms.
+func (c *Cluster) Publisher(host string, m *Machine) *Script {
+	c.tb.Helper()
+	s := c.Connect(host, m)
+	s.Must(&wire.ConfirmSelect{})
+	return s
+}
+
 func (s *Script) deliver(_ *Client, d *wire.BasicDeliver, body string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -66,12 +74,19 @@ func (s *Script) Must(ms ...wire.Method) {
 func (s *Script) PublishTo(queue string, bodies ...string) {
 	s.tb.Helper()
 	for _, b := range bodies {
-		s.mu.Lock()
-		s.tag++
-		s.mu.Unlock()
-		if err := s.Publish("", queue, b); err != nil {
-			s.tb.Fatalf("publish %s: %v", b, err)
-		}
+		s.mustPublish(&wire.BasicPublish{RoutingKey: queue}, wire.Properties{}, b)
+	}
+}
+
+// mustPublish publishes a persistent message, and counts it for AwaitConfirms.
+func (s *Script) mustPublish(to *wire.BasicPublish, p wire.Properties, body string) {
+	s.tb.Helper()
+	s.mu.Lock()
+	s.tag++
+	s.mu.Unlock()
+	p.DeliveryMode = 2
+	if err := s.publish(to, p, body); err != nil {
+		s.tb.Fatalf("publish %s: %v", body, err)
 	}
 }
 

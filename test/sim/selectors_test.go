@@ -20,17 +20,7 @@ func publishNumbered(p *Script, queue string, first, last int) {
 func publishNumberedTo(p *Script, to *wire.BasicPublish, first, last int) {
 	p.tb.Helper()
 	for n := first; n <= last; n++ {
-		properties, err := wire.Properties{DeliveryMode: 2, Headers: wire.Table{"n": int32(n), filter.StreamValueHeader: strconv.Itoa(n % 3)}}.Append(nil)
-		if err == nil {
-			method := wire.AppendMethodFrame(nil, channelNo, to)
-			err = p.write(wire.AppendContent(method, channelNo, frameMax, wire.ClassBasic, properties, []byte(strconv.Itoa(n))))
-		}
-		if err != nil {
-			p.tb.Fatalf("publish %d: %v", n, err)
-		}
-		p.mu.Lock()
-		p.tag++
-		p.mu.Unlock()
+		p.mustPublish(to, wire.Properties{Headers: wire.Table{"n": int32(n), filter.StreamValueHeader: strconv.Itoa(n % 3)}}, strconv.Itoa(n))
 	}
 	p.AwaitConfirms(time.Minute)
 }
@@ -50,16 +40,6 @@ func expectDelivered(k *Script, what, want string) {
 	}
 }
 
-func restartAllAfterPowerCut(c *Cluster) bool {
-	for _, m := range c.Machines {
-		m.Crash()
-	}
-	for _, m := range c.Machines {
-		m.Start()
-	}
-	return c.AwaitReady(time.Minute)
-}
-
 // The long gap between the selected messages makes the first leader report the positions of its readers.
 func TestFilteredStreamConsumersOutliveTheLeader(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
@@ -68,8 +48,7 @@ func TestFilteredStreamConsumersOutliveTheLeader(t *testing.T) {
 		sparse := subscribeWith(c, "sparse", 0, "s", 100, wire.Table{"x-filter": selector})
 		both := wire.Table{"x-filter": selector, "x-stream-filter": []any{"1", "2"}, "x-stream-offset": "first", "x-browse": true}
 		slow := subscribeWith(c, "slow", 2, "s", 2, both)
-		p := c.Connect("p", c.Machines[0])
-		p.Must(&wire.ConfirmSelect{})
+		p := c.Publisher("p", c.Machines[0])
 		publishNumbered(p, "s", 1, 1990)
 		expectDelivered(sparse, "at the first leader", "1 2 3 4")
 		expectDelivered(slow, "within the prefetch", "1 2")
@@ -80,7 +59,7 @@ func TestFilteredStreamConsumersOutliveTheLeader(t *testing.T) {
 		slow.Ack()
 		expectDelivered(slow, "after an acknowledgement", "1 2 4 1999")
 
-		if restartAllAfterPowerCut(c) {
+		if c.restartAll((*Machine).Crash) {
 			expectDelivered(subscribeWith(c, "again", 1, "s", 100, both), "after a restart", "1 2 4 1999 2000")
 		}
 	})
@@ -89,8 +68,7 @@ func TestFilteredStreamConsumersOutliveTheLeader(t *testing.T) {
 func TestBrowsersOutliveTheLeaderAndConsumeNothing(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		c.Connect("setup", c.Machines[1]).Must(&wire.QueueDeclare{Queue: "q", Durable: true, AutoDelete: true})
-		p := c.Connect("p", c.Machines[0])
-		p.Must(&wire.ConfirmSelect{})
+		p := c.Publisher("p", c.Machines[0])
 		publishNumbered(p, "q", 1, 6)
 		auto := subscribeWith(c, "auto", 0, "q", 0, wire.Table{"x-browse": "true", "x-filter": "n / 2 * 2 = n"})
 		manual := subscribeWith(c, "manual", 2, "q", 2, wire.Table{"x-browse": true})
@@ -113,7 +91,7 @@ func TestBrowsersOutliveTheLeaderAndConsumeNothing(t *testing.T) {
 		manual.Must(&wire.BasicCancel{ConsumerTag: "c"})
 		auto.Must(&wire.BasicCancel{ConsumerTag: "c"})
 
-		if restartAllAfterPowerCut(c) {
+		if c.restartAll((*Machine).Crash) {
 			const all = "1 2 3 4 5 6 7 8"
 			expectDelivered(subscribeWith(c, "again", 1, "q", 0, wire.Table{"x-browse": true}), "after a restart", all)
 			expectDelivered(subscribeWith(c, "consumer", 0, "q", 100, nil), "consumed without the redelivered flag", all)

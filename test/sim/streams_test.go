@@ -35,8 +35,7 @@ func TestStreamsOutliveTheirLeader(t *testing.T) {
 				eager := reads(c, "eager", c.Machines[0], "next", 1000)
 				slow := reads(c, "slow", c.Machines[2], "first", 10)
 				waiting := reads(c, "waiting", c.Machines[2], int64(n/2), 1000) // for what comes after the change
-				p := c.Connect("p", c.Machines[0])
-				p.Must(&wire.ConfirmSelect{})
+				p := c.Publisher("p", c.Machines[0])
 				answered := 0
 				for i, body := range numbers(1, n) {
 					p.PublishTo("s", body)
@@ -79,13 +78,7 @@ func TestStreamsOutliveTheirLeader(t *testing.T) {
 				if how == "isolate" {
 					return
 				}
-				for _, m := range c.Machines {
-					m.Crash()
-				}
-				for _, m := range c.Machines {
-					m.Start()
-				}
-				if !c.AwaitReady(time.Minute) {
+				if !c.restartAll((*Machine).Crash) {
 					return
 				}
 				for _, m := range c.Machines {

@@ -15,8 +15,7 @@ func transferQueues(c *Cluster, bodies ...string) {
 	for i, name := range []string{"in", "left", "right"} {
 		durable(c, name, i)
 	}
-	p := c.Connect("setup", c.Machines[0])
-	p.Must(&wire.ConfirmSelect{})
+	p := c.Publisher("setup", c.Machines[0])
 	p.PublishTo("in", bodies...)
 	p.AwaitConfirms(5 * time.Second)
 	p.Abort()

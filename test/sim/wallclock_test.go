@@ -20,12 +20,6 @@ func aheadAndBehind(t *testing.T, f func(t *testing.T, c *Cluster, offset time.D
 	}
 }
 
-func confirmingClient(c *Cluster, m *Machine) *Script {
-	s := c.Connect("publisher", m)
-	s.Must(&wire.ConfirmSelect{})
-	return s
-}
-
 func queueWithTTL(name string, ttl time.Duration) *wire.QueueDeclare {
 	return &wire.QueueDeclare{Queue: name, Durable: true, Arguments: wire.Table{"x-message-ttl": ttl.Milliseconds()}}
 }
@@ -33,7 +27,7 @@ func queueWithTTL(name string, ttl time.Duration) *wire.QueueDeclare {
 func TestAQueueLeadersClockStepChangesNothing(t *testing.T) {
 	aheadAndBehind(t, func(t *testing.T, c *Cluster, offset time.Duration) {
 		m := c.Machines[0]
-		s := confirmingClient(c, m)
+		s := c.Publisher("publisher", m)
 		queues := []*wire.QueueDeclare{
 			queueWithTTL("retry", time.Second), queueWithTTL("hour", time.Hour),
 			{Queue: "transient", Arguments: wire.Table{"x-message-ttl": int32(3600_000)}},
@@ -72,7 +66,7 @@ func TestAQueueLeadersClockStepChangesNothing(t *testing.T) {
 		m.SetClock(offset)
 		s.Must(&wire.QueueDeclare{Queue: "later", Durable: true}, &wire.BasicConsume{Queue: "later", ConsumerTag: "c"})
 		due := time.Now().Add(3 * time.Second)
-		s.publishWithID("", "later", "due", wire.Table{"x-deliver-at": due.UnixMilli()})
+		s.publishIDs("", "later", wire.Table{"x-deliver-at": due.UnixMilli()}, "due")
 		s.expectAt(due, "", "due")
 	})
 }
@@ -122,7 +116,7 @@ func TestANodeStartsWithAWrongClock(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			aheadAndBehind(t, func(t *testing.T, c *Cluster, offset time.Duration) {
 				m := c.Machines[0]
-				s := confirmingClient(c, m)
+				s := c.Publisher("publisher", m)
 				s.Must(queueWithTTL("q", time.Hour))
 				s.PublishTo("q", "before")
 				s.AwaitConfirms(time.Second)
@@ -136,7 +130,7 @@ func TestANodeStartsWithAWrongClock(t *testing.T) {
 				if !c.Await(time.Minute, "the node leads again", func() bool { return m.Node() != nil && strings.HasPrefix(groupOf(m, "q").Leader, m.Name) }) {
 					return
 				}
-				s = confirmingClient(c, m)
+				s = c.Publisher("publisher", m)
 				s.PublishTo("q", "after")
 				s.expectStored(m, "q", "before after")
 
@@ -159,7 +153,7 @@ func TestTwoNodesIgnoreTheStepOfOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inCluster(t, 2, func(c *Cluster) {
 			m := c.Machines[0]
-			s := confirmingClient(c, m)
+			s := c.Publisher("publisher", m)
 			s.Must(queueWithTTL("q", time.Hour))
 			s.PublishTo("q", "1")
 			s.AwaitConfirms(time.Second)

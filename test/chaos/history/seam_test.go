@@ -63,19 +63,40 @@ func (s *seamScript) discarded(reason string, n int) {
 	s.audit("a", Counts{Discarded: map[string]int{reason: n}})
 }
 
-func TestSeamChecks(t *testing.T) {
-	var none Settings
-	limited, both := Settings{MaxLength: 1}, []Kind{Lost, WrongLedger}
-	dropOne := func(s *seamScript) {
-		s.publish(1)
-		s.discarded(overLength, 1)
+func dropOne(s *seamScript) {
+	s.publish(1)
+	s.discarded(overLength, 1)
+}
+
+var (
+	none, limited = Settings{}, Settings{MaxLength: 1}
+	both          = []Kind{Lost, WrongLedger}
+)
+
+type seamCase struct {
+	name     string
+	settings Settings
+	want     []Kind
+	script   func(*seamScript)
+}
+
+func runSeamCases(t *testing.T, tests []seamCase) {
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			var s seamScript
+			s.add(Event{Type: Recovered})
+			s.nextRound(test.settings)
+			test.script(&s)
+			found := checkSeams(s.events)
+			if !slices.EqualFunc(found, test.want, func(v Violation, want Kind) bool { return v.Kind == want }) {
+				t.Errorf("found %v, want %v", found, test.want)
+			}
+		})
 	}
-	tests := []struct {
-		name     string
-		settings Settings
-		want     []Kind
-		script   func(*seamScript)
-	}{
+}
+
+func TestSeamCheckOfDeliveries(t *testing.T) {
+	runSeamCases(t, []seamCase{
 		{"an accepted message", none, nil, func(s *seamScript) {
 			s.publish(1)
 			s.deliver("a", Accept)
@@ -90,6 +111,11 @@ func TestSeamChecks(t *testing.T) {
 			s.deliver("a", Requeue)
 			s.audit("a", Counts{Acknowledged: 1})
 		}},
+	})
+}
+
+func TestSeamCheckOfLimitsAndTTLs(t *testing.T) {
+	runSeamCases(t, []seamCase{
 		{"a length limit may drop", limited, nil, dropOne},
 		{"reject-publish may not drop", Settings{MaxLength: 1, Overflow: "reject-publish"}, both, dropOne},
 		{"a queue with a dead-letter target may not discard", Settings{MaxLength: 1, DeadLetterTo: "b"}, both, dropOne},
@@ -143,6 +169,11 @@ func TestSeamChecks(t *testing.T) {
 			s.publish(1)
 			s.discarded(expired, 1)
 		}},
+	})
+}
+
+func TestSeamCheckOfOperatorActions(t *testing.T) {
+	runSeamCases(t, []seamCase{
 		{"a purge explains only as many messages as it removed", none, []Kind{Lost}, func(s *seamScript) {
 			s.publish(1)
 			s.publish(2)
@@ -192,6 +223,11 @@ func TestSeamChecks(t *testing.T) {
 			s.request(SeamPurge, 0)
 			s.discarded(purged, 1)
 		}},
+	})
+}
+
+func TestSeamCheckOfDeadLettersAndFailedDeliveries(t *testing.T) {
+	runSeamCases(t, []seamCase{
 		{"a dead letter without a cause", Settings{DeadLetterTo: "b"}, []Kind{Unexpected}, func(s *seamScript) {
 			s.publish(1)
 			s.deliver("b", Accept)
@@ -233,6 +269,11 @@ func TestSeamChecks(t *testing.T) {
 			s.publish(2)
 			s.audit("a", Counts{Acknowledged: 2})
 		}},
+	})
+}
+
+func TestSeamCheckOfAudits(t *testing.T) {
+	runSeamCases(t, []seamCase{
 		{"a queue that cannot be drained", none, []Kind{Stuck}, func(s *seamScript) {
 			s.publish(1).Outcome = Unknown
 			s.audit("a", Counts{Held: 1})
@@ -240,19 +281,7 @@ func TestSeamChecks(t *testing.T) {
 		{"a ledger that does not add up", none, []Kind{WrongLedger}, func(s *seamScript) { s.audit("a", Counts{}).Removed++ }},
 		{"a missing ledger", none, []Kind{WrongLedger}, func(s *seamScript) { s.request(SeamAudit, 0) }},
 		{"a round without an audit", none, []Kind{Incomplete}, func(*seamScript) {}},
-	}
-	for _, test := range tests {
-		t.Run(test.name, func(t *testing.T) {
-			var s seamScript
-			s.add(Event{Type: Recovered})
-			s.nextRound(test.settings)
-			test.script(&s)
-			found := checkSeams(s.events)
-			if !slices.EqualFunc(found, test.want, func(v Violation, want Kind) bool { return v.Kind == want }) {
-				t.Errorf("found %v, want %v", found, test.want)
-			}
-		})
-	}
+	})
 }
 
 func TestASeamHistoryNeedsEvidence(t *testing.T) {

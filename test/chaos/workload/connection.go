@@ -9,6 +9,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/test/internal/wait"
 )
 
 const (
@@ -129,14 +131,7 @@ func (c *Clients) reconnectingVHost(ctx context.Context, node int, vhost string,
 }
 
 // sleep reports false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
-	}
-}
+func sleep(ctx context.Context, d time.Duration) bool { return wait.Sleep(ctx, d) == nil }
 
 // pace waits before the next piece of work, and reports false if there must be none.
 func (c *Clients) pace(ctx context.Context, d time.Duration) bool {

@@ -1,9 +1,11 @@
-// Package wait has the sleep and the polling loop that the tests share.
+// Package wait has helpers with which tests sleep, poll and wait for goroutines.
 package wait
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"sync"
 	"time"
 )
 
@@ -27,4 +29,15 @@ func Poll(ctx context.Context, period time.Duration, try func() error) error {
 			return fmt.Errorf("%w: %w", err, cause)
 		}
 	}
+}
+
+// Parallel calls do(0) to do(n-1) concurrently and waits for all of them.
+func Parallel(n int, do func(i int) error) error {
+	errs := make([]error, n)
+	var all sync.WaitGroup
+	for i := range n {
+		all.Go(func() { errs[i] = do(i) })
+	}
+	all.Wait()
+	return errors.Join(errs...)
 }
