@@ -14,11 +14,11 @@ const (
 	backlogMessages = 10_000_000
 	backlogShort    = 300_000
 	backlogBody     = 1 << 10
-	backlogSmall    = 30_000    // what a queue without backlog holds at most
+	backlogSmall    = 30_000    // messages in a baseline run
 	backlogRSS      = 300 << 20 // bytes above idle, each node
-	backlogDisk     = 1.2       // times the user bytes, each node
-	backlogSlack    = 256 << 20 // bytes of preallocated segments, each node: in the short form, whose backlog is hardly larger
-	backlogDrain    = 0.8       // of the rate without backlog
+	backlogDisk     = 1.2       // disk use of each node, as a multiple of the payload
+	backlogSlack    = 256 << 20 // allowance for preallocated segments in the short form, whose backlog is small
+	backlogDrain    = 0.8       // minimum fraction of the baseline drain rate
 	backlogStart    = 10 * time.Second
 	backlogRounds   = 8 // drains of the short form
 )
@@ -28,7 +28,7 @@ const (
 func backlog(ctx context.Context, r *run) error {
 	count := r.size(backlogMessages, backlogShort, 1_000_000)
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
-		b := &deep{pump: pump{queue: "backlog", size: backlogBody, window: 4000}, w: w}
+		b := &backlogRun{pump: pump{queue: "backlog", size: backlogBody, window: 4000}, w: w}
 		if err := declare(ctx, w.Nodes[0], b.queue); err != nil {
 			return err
 		}
@@ -36,7 +36,7 @@ func backlog(ctx context.Context, r *run) error {
 		if err != nil {
 			return err
 		}
-		small, err := b.small(ctx)
+		small, err := b.baselineRates(ctx)
 		if err != nil {
 			return err
 		}
@@ -48,7 +48,7 @@ func backlog(ctx context.Context, r *run) error {
 		if err := b.fill(ctx, w.Nodes[1], count); err != nil {
 			return err
 		}
-		r.printf("%d messages of %d bytes confirmed: %.0f a second", count, backlogBody, float64(count)/time.Since(begin).Seconds())
+		r.printf("%d messages of %d bytes confirmed: %.0f per second", count, backlogBody, float64(count)/time.Since(begin).Seconds())
 		if err := b.holds(r, idle, disk, count); err != nil {
 			return err
 		}
@@ -59,15 +59,15 @@ func backlog(ctx context.Context, r *run) error {
 	})
 }
 
-// deep is a queue with a backlog.
-type deep struct {
+// backlogRun is a queue with a backlog.
+type backlogRun struct {
 	pump
 	w *cluster.Warren
 }
 
-// drains compares how fast the backlog is drained with how fast a queue that holds little is, right before and after: the
-// machine may change its pace. The short form does so several times, as each takes but seconds.
-func (b *deep) drains(ctx context.Context, r *run, count int, before []float64) error {
+// drains compares the drain rate with baselines from right before and after, because the machine's speed can vary. The
+// short form averages several rounds, because each takes only seconds.
+func (b *backlogRun) drains(ctx context.Context, r *run, count int, before []float64) error {
 	rounds := 1
 	if r.short {
 		rounds = backlogRounds
@@ -84,13 +84,13 @@ func (b *deep) drains(ctx context.Context, r *run, count int, before []float64) 
 			return err
 		}
 		rate := float64(count) / time.Since(begin).Seconds()
-		after, err := b.small(ctx)
+		after, err := b.baselineRates(ctx)
 		if err != nil {
 			return err
 		}
 		small := slices.Sorted(slices.Values(slices.Concat(before, after)))
 		without := small[len(small)/2]
-		r.printf("drained in order: %.0f a second, %.0f without backlog (at least %.0f %%)", rate, without, 100*backlogDrain)
+		r.printf("drained in order: %.0f per second, %.0f without backlog (at least %.0f %%)", rate, without, 100*backlogDrain)
 		parts, before = parts+rate/without, after
 	}
 	if part := parts / float64(rounds); part < backlogDrain {
@@ -99,8 +99,8 @@ func (b *deep) drains(ctx context.Context, r *run, count int, before []float64) 
 	return nil
 }
 
-// small is how fast a queue is drained that holds little, five times.
-func (b *deep) small(ctx context.Context) (rates []float64, err error) {
+// baselineRates measures the drain rate of a short queue five times, as a baseline.
+func (b *backlogRun) baselineRates(ctx context.Context) (rates []float64, err error) {
 	for range 5 {
 		if err := b.fill(ctx, b.w.Nodes[1], backlogSmall); err != nil {
 			return nil, err
@@ -114,8 +114,8 @@ func (b *deep) small(ctx context.Context) (rates []float64, err error) {
 	return rates, nil
 }
 
-// holds judges what the backlog costs each node.
-func (b *deep) holds(r *run, idle, before []int64, count int) error {
+// holds checks the memory and disk that the backlog uses on each node.
+func (b *backlogRun) holds(r *run, idle, before []int64, count int) error {
 	memory, err := eachNode(b.w, rss)
 	if err != nil {
 		return err
@@ -139,8 +139,8 @@ func (b *deep) holds(r *run, idle, before []int64, count int) error {
 	return nil
 }
 
-// restarts kills the queue's leader and starts it again: it serves soon.
-func (b *deep) restarts(ctx context.Context, r *run) error {
+// restarts kills the queue's leader and checks how soon it serves clients again.
+func (b *backlogRun) restarts(ctx context.Context, r *run) error {
 	n, err := b.w.QueueLeader(ctx, b.queue)
 	if err != nil {
 		return err
@@ -173,8 +173,8 @@ func (b *deep) restarts(ctx context.Context, r *run) error {
 	return limited(ctx, settleLimit, b.w.AwaitWhole)
 }
 
-// turn takes the first message of the backlog through a node, and publishes one in its stead.
-func (b *deep) turn(ctx context.Context, n *cluster.Node) error {
+// turn consumes the first message of the backlog through a node, and publishes a replacement.
+func (b *backlogRun) turn(ctx context.Context, n *cluster.Node) error {
 	c, ch, err := openChannel(ctx, n.AMQP, pumpHeartbeat)
 	if err != nil {
 		return err

@@ -9,15 +9,14 @@ import (
 )
 
 const (
-	throughputRatio = 3.0 // Warren's msg/s to RabbitMQ's
-	cpuRatio        = 5.0 // RabbitMQ's CPU a message to Warren's
-	// cpuAlone judges where there is nothing to compare with: a fifth of what
-	// RabbitMQ took at 1 KiB where the peers were measured.
+	throughputRatio = 3.0 // Warren's throughput divided by RabbitMQ's
+	cpuRatio        = 5.0 // RabbitMQ's CPU time per message divided by Warren's
+	// cpuAlone is the limit in CPU seconds per million messages if RabbitMQ is not installed. It is a fifth of
+	// RabbitMQ's result for 1 KiB messages on the reference machine.
 	cpuAlone = 54.0
 )
 
-// benchmark measures Warren and RabbitMQ in one run and holds Warren to what
-// its design promises over it.
+// benchmark measures Warren and RabbitMQ in one run and checks the ratios.
 func benchmark(ctx context.Context, r *run) error {
 	warren, rabbit, err := bench.Run(ctx, r.out)
 	if err != nil {
@@ -34,7 +33,7 @@ func benchmark(ctx context.Context, r *run) error {
 	var errs []error
 	for i, w := range warren {
 		faster, cheaper := w.PerSec/rabbit[i].PerSec, rabbit[i].CPU/w.CPU
-		r.printf("%s: %.1f times RabbitMQ's throughput (at least %.0f), 1/%.1f of its CPU a message (at most 1/%.0f)",
+		r.printf("%s: %.1f times RabbitMQ's throughput (at least %.0f), 1/%.1f of its CPU per message (at most 1/%.0f)",
 			w.Workload, faster, throughputRatio, cheaper, cpuRatio)
 		if faster < throughputRatio || cheaper < cpuRatio {
 			errs = append(errs, fmt.Errorf("%s: %.1f times the throughput, 1/%.1f of the CPU", w.Workload, faster, cheaper))

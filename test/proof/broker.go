@@ -52,7 +52,7 @@ func withDisks(ctx context.Context, r *run, o cluster.Options, sizes []string, d
 	return panicked(w.Nodes)
 }
 
-// panicked says which node crashed by itself.
+// panicked returns an error if a node's log shows a crash.
 func panicked(nodes []*cluster.Node) error {
 	for _, n := range nodes {
 		for _, mark := range []string{"panic:", "fatal error:"} {
@@ -115,7 +115,7 @@ func declareWith(ctx context.Context, n *cluster.Node, queue string, arguments a
 	})
 }
 
-// ready is the number of ready messages of a queue as a node tells it.
+// ready returns the number of ready messages that a node reports for a queue.
 func ready(ctx context.Context, n *cluster.Node, queue string) (count int, err error) {
 	err = onChannel(ctx, n.AMQP, func(ch *amqp.Channel) error {
 		q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
@@ -128,11 +128,11 @@ func ready(ctx context.Context, n *cluster.Node, queue string) (count int, err e
 	return count, err
 }
 
-// emptyLimit is how long consumers may take for what is left when publishers have stopped.
+// emptyLimit is how long consumers may take to empty a queue after the publishers have stopped.
 const emptyLimit = 10 * time.Second
 
-// empty waits until a queue that is consumed has no message ready, as a node tells it. What was
-// published last arrives after its publisher has gone.
+// empty waits until a node reports no ready messages. The last messages can arrive after their publisher has
+// disconnected.
 func empty(ctx context.Context, n *cluster.Node, queue string) error {
 	for deadline := time.Now().Add(emptyLimit); ; time.Sleep(100 * time.Millisecond) {
 		left, err := ready(ctx, n, queue)
@@ -145,7 +145,7 @@ func empty(ctx context.Context, n *cluster.Node, queue string) error {
 	}
 }
 
-// background runs what lives beside a proof, and waits for its end.
+// background is a set of goroutines that run during a proof.
 type background struct {
 	all    sync.WaitGroup
 	cancel context.CancelFunc
@@ -160,13 +160,13 @@ func inBackground(ctx context.Context, run ...func(context.Context) error) *back
 	return b
 }
 
-// stop ends it and waits.
+// stop cancels the goroutines and waits for them.
 func (b *background) stop() {
 	b.cancel()
 	b.all.Wait()
 }
 
-// others is the nodes except n, in a ring after it.
+// others returns all nodes except n, starting with the one after n.
 func others(nodes []*cluster.Node, n *cluster.Node) []*cluster.Node {
 	for i := range nodes {
 		if nodes[i] == n {
@@ -176,7 +176,7 @@ func others(nodes []*cluster.Node, n *cluster.Node) []*cluster.Node {
 	return nodes
 }
 
-// limited is ctx with a limit, for one wait.
+// limited calls wait with a timeout of d.
 func limited(ctx context.Context, d time.Duration, wait func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()

@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	churnBody    = 16 << 10
-	churnWindow  = 1_000             // messages in flight
-	churnGiB     = 100               // user bytes in all, or as many as an hour gives
-	churnShort   = 2                 // GiB
-	churnTime    = time.Hour         // at most
-	churnChunk   = 1 << 30           // user bytes between looks at the clock
-	churnSlack   = int64(256) << 20  // bytes of disk a node beside twice the live ones
-	churnLook    = time.Second / 5   // between looks at the disk
-	churnSettled = 500 * churnWindow // bytes that a body's bookkeeping may add to what is live
+	churnBody         = 16 << 10
+	churnWindow       = 1_000 // messages in flight
+	churnGiB          = 100   // total payload, unless churnTime ends the run first
+	churnShort        = 2     // GiB
+	churnTime         = time.Hour
+	churnChunk        = 1 << 30           // payload bytes between checks of the clock
+	churnSlack        = int64(256) << 20  // disk allowance per node, on top of twice the live bytes
+	churnSamplePeriod = time.Second / 5   // sampling interval for disk use
+	churnOverhead     = 500 * churnWindow // per-message overhead that counts as live bytes
 )
 
 // churn moves many bytes through a queue whose first message stays
@@ -29,7 +29,7 @@ func churn(ctx context.Context, r *run) error {
 	gib := r.size(churnGiB, churnShort, 1)
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
 		p := &pump{queue: "churn", size: churnBody, window: churnWindow}
-		// Whoever does not acknowledge for half an hour loses the channel otherwise.
+		// The default consumer timeout would close the channel after 30 minutes.
 		patient := amqp.Table{"x-consumer-timeout": (2 * churnTime).Milliseconds()}
 		if err := declareWith(ctx, w.Nodes[0], p.queue, patient); err != nil {
 			return err
@@ -48,8 +48,8 @@ func churn(ctx context.Context, r *run) error {
 		if err != nil {
 			return err
 		}
-		p.ahead = make(chan struct{}, churnWindow) // or a consumer that falls behind leaves more alive than is reckoned with
-		disks := watchPeaks(ctx, w, churnLook, (*cluster.Node).Disk)
+		p.ahead = make(chan struct{}, churnWindow) // keeps a slow consumer from raising the live bytes above the estimate
+		disks := watchPeaks(ctx, w, churnSamplePeriod, (*cluster.Node).Disk)
 		begin := time.Now()
 		moved := int64(0)
 		for moved < int64(gib)<<30 && time.Since(begin) < churnTime {
@@ -63,13 +63,13 @@ func churn(ctx context.Context, r *run) error {
 		if err := disks.stop(); err != nil {
 			return err
 		}
-		live := int64(1+churnWindow)*churnBody + churnSettled
+		live := int64(1+churnWindow)*churnBody + churnOverhead
 		limit := 2*live + churnSlack
 		r.printf("%d GiB through the queue in %.0f s, behind one message that is not acknowledged; leaders changed %d times, %d messages were flagged",
 			moved>>30, took.Seconds(), p.changes(), p.flagged)
 		for i, n := range w.Nodes {
 			most := disks.highest()[i]
-			r.printf("%s: at most %d MiB in its data folder (limit %d MiB)", n.Name, most>>20, limit>>20)
+			r.printf("%s: at most %d MiB in its data directory (limit %d MiB)", n.Name, most>>20, limit>>20)
 			if most > limit {
 				err = errors.Join(err, fmt.Errorf("%s had %d MiB on disk", n.Name, most>>20))
 			}

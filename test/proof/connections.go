@@ -26,25 +26,25 @@ import (
 )
 
 const (
-	crowdSize      = 10_000
-	crowdSizeShort = 500
-	crowdHands     = 64 // clients that connect at the same time, but in a storm
+	idleClients      = 10_000
+	idleClientsShort = 500
+	concurrentDials  = 64 // concurrent handshakes, except during the reconnect storm
 
-	plainBytes = 30 << 10 // of the broker's memory, for an idle connection
+	plainBytes = 30 << 10 // broker memory per idle connection
 	tlsBytes   = 60 << 10 // the same with TLS
 
-	stormLimit    = 30 * time.Second
-	stormFailures = 100  // one attempt of so many may fail
-	strangers     = 1000 // that never log in
-	// strangerWaves may come at most. The first fills what is kept once and used again: Go's descriptors of as many goroutines,
-	// maps with room for all that were there, the newest lines of the log. What is lost with a stranger each wave would leave.
-	strangerWaves = 3
-	besideLimit   = 10 * time.Second // for a client to log in beside them
-	strangersGone = 40 * time.Second // until nothing of them is left
+	stormLimit      = 30 * time.Second
+	stormFailures   = 100  // 1 in 100 attempts may fail
+	unauthenticated = 1000 // clients that never log in
+	// maxWaves limits the repetitions. The first wave grows structures that are reused: goroutine descriptors,
+	// maps and the buffer of recent log lines. A real leak shows in every wave.
+	maxWaves      = 3
+	loginLimit    = 10 * time.Second // time limit for a normal login during a wave
+	evictionLimit = 40 * time.Second // time limit for the broker to close all unauthenticated sockets
 )
 
-// connections shows what idle clients cost, how fast all of them come back, and that
-// those who never log in leave nothing behind.
+// connections measures the memory of idle clients and the duration of a reconnect storm, and checks that
+// unauthenticated clients leak no memory.
 func connections(ctx context.Context, r *run) error {
 	return withCluster(ctx, r, cluster.Options{Size: 1}, func(w *cluster.Warren) error {
 		n := w.Nodes[0]
@@ -52,9 +52,9 @@ func connections(ctx context.Context, r *run) error {
 		if err != nil {
 			return err
 		}
-		size := crowdSize
+		size := idleClients
 		if r.short {
-			size = crowdSizeShort
+			size = idleClientsShort
 		}
 		var errs []error
 		for _, c := range []struct {
@@ -65,25 +65,24 @@ func connections(ctx context.Context, r *run) error {
 			{"without TLS", plainBytes, dialer{address: n.AMQP}},
 			{"with TLS", tlsBytes, dialer{address: secure, tls: &tls.Config{InsecureSkipVerify: true}}},
 		} {
-			errs = append(errs, weighCrowd(ctx, r, n, c.dial, c.what, size, c.limit))
+			errs = append(errs, measureConnections(ctx, r, n, c.dial, c.what, size, c.limit))
 		}
 		half := []byte{22, 3, 1, 2, 0, 1, 0, 1} // the beginning of a ClientHello
 		return errors.Join(append(errs,
-			ignoreStrangers(ctx, r, n, dialer{address: n.AMQP}, []byte(wire.ProtocolHeader), strangerWaves),
-			ignoreStrangers(ctx, r, n, dialer{address: secure, tls: &tls.Config{InsecureSkipVerify: true}}, half, strangerWaves))...)
+			checkUnauthenticated(ctx, r, n, dialer{address: n.AMQP}, []byte(wire.ProtocolHeader), maxWaves),
+			checkUnauthenticated(ctx, r, n, dialer{address: secure, tls: &tls.Config{InsecureSkipVerify: true}}, half, maxWaves))...)
 	})
 }
 
-// weighCrowd lets clients come, weighs them, breaks all connections, and lets all come
-// back at once. The limit is for what is in use and, but in the short form, for what is resident:
-// a few hundred clients are too few to share what a process grows by for other reasons.
-func weighCrowd(ctx context.Context, r *run, n *cluster.Node, d dialer, what string, size int, limit int64) error {
+// measureConnections measures the memory per idle connection, then drops all connections and reconnects them at once. The limit
+// applies to live memory and to RSS. The short form ignores RSS, because noise dominates it with few clients.
+func measureConnections(ctx context.Context, r *run, n *cluster.Node, d dialer, what string, size int, limit int64) error {
 	before, err := inUse(ctx, n)
 	resident, e := residentMemory(ctx, n)
 	if err := errors.Join(err, e); err != nil {
 		return err
 	}
-	crowd, err := gather(ctx, d, size, crowdHands)
+	idleConns, err := connectAll(ctx, d, size, concurrentDials)
 	if err != nil {
 		return err
 	}
@@ -92,19 +91,19 @@ func weighCrowd(ctx context.Context, r *run, n *cluster.Node, d dialer, what str
 	if err := errors.Join(err, e); err != nil {
 		return err
 	}
-	crowd.leave()
+	idleConns.leave()
 	begin := time.Now()
-	// As clients do, each tries until it is back: a handshake may take too long where all of them share one machine.
+	// Clients retry, because a handshake can time out when they all share one machine.
 	ctx, cancel := context.WithTimeout(ctx, stormLimit)
 	defer cancel()
 	again := d
 	again.failed = new(atomic.Int64)
-	crowd, err = gather(ctx, again, size, size)
+	idleConns, err = connectAll(ctx, again, size, size)
 	if err != nil {
 		return fmt.Errorf("storm %s: %w", what, err)
 	}
 	storm := time.Since(begin)
-	crowd.leave()
+	idleConns.leave()
 	each, grown := (after-before)/int64(size), (top-resident)/int64(size)
 	r.printf("%d connections %s: %.1f KiB each (limit %d; the process has grown by %.1f), all back in %.1f s (limit %.0f), %d of them not at once", size, what,
 		float64(each)/1024, limit>>10, float64(grown)/1024, storm.Seconds(), stormLimit.Seconds(), again.failed.Load())
@@ -117,9 +116,9 @@ func weighCrowd(ctx context.Context, r *run, n *cluster.Node, d dialer, what str
 	return nil
 }
 
-// ignoreStrangers lets a client log in beside strangers, who hold their sockets for as
-// long as they may, half of them with an octet of a handshake now and then.
-func ignoreStrangers(ctx context.Context, r *run, n *cluster.Node, d dialer, handshake []byte, waves int) error {
+// checkUnauthenticated logs in while unauthenticated clients keep their sockets open. Half of those clients send their
+// handshake slowly, one byte at a time.
+func checkUnauthenticated(ctx context.Context, r *run, n *cluster.Node, d dialer, handshake []byte, waves int) error {
 	before, err := inUse(ctx, n)
 	if err != nil {
 		return err
@@ -128,7 +127,7 @@ func ignoreStrangers(ctx context.Context, r *run, n *cluster.Node, d dialer, han
 	defer cancel()
 	var here sync.WaitGroup
 	var dropped atomic.Int64
-	for i := range strangers {
+	for i := range unauthenticated {
 		here.Go(func() {
 			nc, err := (&net.Dialer{}).DialContext(ctx, "tcp", d.address)
 			if err != nil {
@@ -153,9 +152,9 @@ func ignoreStrangers(ctx context.Context, r *run, n *cluster.Node, d dialer, han
 		})
 	}
 	begin := time.Now()
-	c, err := gather(ctx, d, 1, 1)
+	c, err := connectAll(ctx, d, 1, 1)
 	if err != nil {
-		return fmt.Errorf("beside %d strangers: %w", strangers, err)
+		return fmt.Errorf("beside %d unauthenticated clients: %w", unauthenticated, err)
 	}
 	beside := time.Since(begin)
 	c.leave()
@@ -163,8 +162,8 @@ func ignoreStrangers(ctx context.Context, r *run, n *cluster.Node, d dialer, han
 	go func() { here.Wait(); close(gone) }()
 	select {
 	case <-gone:
-	case <-time.After(strangersGone):
-		return fmt.Errorf("%d of %d strangers are still connected after %v", strangers-int(dropped.Load()), strangers, strangersGone)
+	case <-time.After(evictionLimit):
+		return fmt.Errorf("%d of %d unauthenticated clients are still connected after %v", unauthenticated-int(dropped.Load()), unauthenticated, evictionLimit)
 	}
 	after, err := inUse(ctx, n)
 	if err != nil {
@@ -175,21 +174,21 @@ func ignoreStrangers(ctx context.Context, r *run, n *cluster.Node, d dialer, han
 	if d.tls != nil {
 		at = "the port with TLS"
 	}
-	r.printf("%d strangers at %s: a client logs in beside them in %.1f s, all are gone after %.0f s and leave %d KiB", strangers, at, beside.Seconds(), time.Since(begin).Seconds(), left>>10)
-	if beside <= besideLimit && left > strangers<<10 && waves > 1 {
-		return ignoreStrangers(ctx, r, n, d, handshake, waves-1)
+	r.printf("%d unauthenticated clients at %s: a client logs in beside them in %.1f s, all are gone after %.0f s and leave %d KiB", unauthenticated, at, beside.Seconds(), time.Since(begin).Seconds(), left>>10)
+	if beside <= loginLimit && left > unauthenticated<<10 && waves > 1 {
+		return checkUnauthenticated(ctx, r, n, d, handshake, waves-1)
 	}
-	if beside > besideLimit || left > strangers<<10 {
-		return fmt.Errorf("strangers cost a client %v, and %d bytes for good", beside, left)
+	if beside > loginLimit || left > unauthenticated<<10 {
+		return fmt.Errorf("unauthenticated clients delayed a login by %v and leaked %d bytes", beside, left)
 	}
 	return nil
 }
 
-// dialer is the way of a client to its node.
+// dialer connects clients to one listener.
 type dialer struct {
 	address string
 	tls     *tls.Config   // nil: plain
-	failed  *atomic.Int64 // attempts; nil: the first has to do
+	failed  *atomic.Int64 // counts failed attempts; nil disables retries
 }
 
 func (d dialer) open(ctx context.Context) (net.Conn, error) {
@@ -221,14 +220,14 @@ func (d dialer) try(ctx context.Context) (net.Conn, error) {
 	return nc, nil
 }
 
-// crowd is clients that are connected and do nothing.
-type crowd []net.Conn
+// idleConns is a set of idle connections.
+type idleConns []net.Conn
 
-// gather connects size clients, so many at the same time. Each has a channel.
-func gather(ctx context.Context, d dialer, size, hands int) (crowd, error) {
-	c := make(crowd, size)
+// connectAll opens size connections with one channel each, and limits the concurrent handshakes.
+func connectAll(ctx context.Context, d dialer, size, concurrency int) (idleConns, error) {
+	c := make(idleConns, size)
 	errs := make([]error, size)
-	free := make(chan struct{}, hands)
+	free := make(chan struct{}, concurrency)
 	var all sync.WaitGroup
 	for i := range c {
 		free <- struct{}{}
@@ -245,8 +244,8 @@ func gather(ctx context.Context, d dialer, size, hands int) (crowd, error) {
 	return c, nil
 }
 
-// leave breaks the connections without a word.
-func (c crowd) leave() {
+// leave closes the sockets without a closing handshake.
+func (c idleConns) leave() {
 	for _, nc := range c {
 		if nc == nil {
 			continue
@@ -258,10 +257,10 @@ func (c crowd) leave() {
 	}
 }
 
-// inUse is the memory of a node that is in use, its stacks included, after a collection.
+// inUse returns a node's live heap and stack memory after a garbage collection.
 func inUse(ctx context.Context, n *cluster.Node) (int64, error) {
 	var sum int64
-	for range 2 { // what one collection finalizes the next one frees
+	for range 2 { // objects with finalizers take two collections
 		profile, err := n.Ask(ctx, "/debug/pprof/heap?gc=1&debug=1")
 		if err != nil {
 			return 0, err
@@ -295,7 +294,7 @@ func residentMemory(ctx context.Context, n *cluster.Node) (int64, error) {
 	return n.Resident()
 }
 
-// useTLS starts the node again with a listener for TLS, and says where.
+// useTLS restarts the node with a TLS listener and returns its address.
 func useTLS(ctx context.Context, n *cluster.Node, dir string) (address string, err error) {
 	if address, err = ports.Address(); err != nil {
 		return "", err
@@ -311,7 +310,7 @@ func useTLS(ctx context.Context, n *cluster.Node, dir string) (address string, e
 	return address, startNode(ctx, n)
 }
 
-// writePair writes a certificate that has signed itself, and its key.
+// writePair writes a self-signed certificate and its key.
 func writePair(cert, key string) error {
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

@@ -15,29 +15,30 @@ import (
 )
 
 const (
-	rottenMessages = 150_000 // four segments are full of them, and the last 20,000 are in the fifth
-	rottenBody     = 1 << 10
-	rebuiltLimit   = 60 * time.Second
-	hungLimit      = 10 * time.Second // until another leads in place of a node whose disk hangs
-	hungDisk       = "1G"
+	flipMessages = 150_000 // fills four segments, with the last 20,000 messages in a fifth
+	flipBody     = 1 << 10
+	rebuiltLimit = 60 * time.Second
+	hungLimit    = 10 * time.Second // time limit for replacing a leader whose disk hangs
+	hungDisk     = "1G"
 )
 
-// What a node tells of damage, in its log and its metrics.
+// The log line and metrics with which a node reports corruption.
 const (
-	saysRebuilt   = "reopening replica after recovery or reset"
+	rebuiltLine   = "reopening replica after recovery or reset"
 	damagesFamily = "warren_log_damages_total"
 	rebuiltFamily = "warren_replicas_rebuilt_total"
 )
 
-// rot is one way to damage a node.
-type rot struct {
+// flipCase describes where a bit flips and how the node detects it.
+type flipCase struct {
 	segment  segmentAge
-	follower bool // when it stores the messages, and when the bit flips
-	restart  bool // finds it, after kill -9; else a read for a consumer does
+	follower bool // the node is a follower until after the bit has flipped
+	restart  bool // a restart after kill -9 detects the corruption, instead of a delivery
 }
 
-// rots begins with that of the short form. A start reads no more than the footer of a sealed segment.
-var rots = []rot{
+// The short form runs only the first case. A restart reads only the footer of a sealed segment, so it cannot detect a
+// flip there.
+var flipCases = []flipCase{
 	{segment: oldestSegment},
 	{segment: middleSegment},
 	{segment: openSegment},
@@ -46,7 +47,7 @@ var rots = []rot{
 	{segment: openSegment, follower: true, restart: true},
 }
 
-func (d rot) String() string {
+func (d flipCase) String() string {
 	role, finder := "the leader", "a read"
 	if d.follower {
 		role = "a follower"
@@ -57,15 +58,15 @@ func (d rot) String() string {
 	return fmt.Sprintf("the %s segment of %s, found by %s", d.segment.name, role, finder)
 }
 
-// corruption damages what one node has stored, and lets the disk of another hang.
+// corruption tests bit flips in a node's log, and then a disk that hangs.
 func corruption(ctx context.Context, r *run) error {
-	todo := rots
+	todo := flipCases
 	if r.short {
-		todo = rots[:1]
+		todo = flipCases[:1]
 	}
 	var failed []error
 	for _, d := range todo {
-		if err := rotten(ctx, r, d); err != nil {
+		if err := checkBitFlip(ctx, r, d); err != nil {
 			failed = append(failed, fmt.Errorf("%s: %w", d, err))
 		}
 	}
@@ -73,15 +74,15 @@ func corruption(ctx context.Context, r *run) error {
 	return errors.Join(append(failed, err)...)
 }
 
-// rotten flips one bit in a segment of a node's log: nothing wrong is delivered, nothing is
+// checkBitFlip flips one bit in a segment of a node's log: nothing wrong is delivered, nothing is
 // missing, and the record is repaired without discarding the replica.
-func rotten(ctx context.Context, r *run, d rot) error {
+func checkBitFlip(ctx context.Context, r *run, d flipCase) error {
 	var o cluster.Options
 	if d.segment == openSegment {
-		o.Args = []string{"--log-cache", "4MiB"} // the default holds all of it: no read would go to the disk
+		o.Args = []string{"--log-cache", "4MiB"} // the default cache holds the entire segment, so no read would reach the disk
 	}
 	return withCluster(ctx, r, o, func(w *cluster.Warren) error {
-		p := &pump{queue: "rotten", size: rottenBody, window: 4000, deaths: 1}
+		p := &pump{queue: "rotten", size: flipBody, window: 4000, deaths: 1}
 		n, err := stored(ctx, w, p, d.follower)
 		if err != nil {
 			return err
@@ -92,7 +93,7 @@ func rotten(ctx context.Context, r *run, d rot) error {
 			return err
 		}
 		begin := time.Now()
-		if err := meet(ctx, w, n, p, d); err != nil {
+		if err := triggerDetection(ctx, w, n, p, d); err != nil {
 			return err
 		}
 		said, err := reported(ctx, n, mark, "repaired", damagesFamily)
@@ -101,7 +102,7 @@ func rotten(ctx context.Context, r *run, d rot) error {
 		}
 		r.printf("%s: a bit of %s on %s: %d messages delivered as they were published, %d of them flagged", d, where, n.Name, p.expected, p.flagged)
 		r.printf("    %s: %s", n.Name, said)
-		rebuilt, err := figure(ctx, n, rebuiltFamily)
+		rebuilt, err := metricSum(ctx, n, rebuiltFamily)
 		if err != nil {
 			return err
 		}
@@ -111,16 +112,16 @@ func rotten(ctx context.Context, r *run, d rot) error {
 		if err := limited(ctx, rebuiltLimit, w.AwaitWhole); err != nil {
 			return fmt.Errorf("the cluster did not recover: %w", err)
 		}
-		r.printf("    the cluster is whole again %.1f s after the damage was done (limit %.0f s)", time.Since(begin).Seconds(), rebuiltLimit.Seconds())
-		return mended(ctx, r, w, n, p)
+		r.printf("    the cluster has recovered %.1f s after the damage was done (limit %.0f s)", time.Since(begin).Seconds(), rebuiltLimit.Seconds())
+		return drainRepaired(ctx, r, w, n, p)
 	})
 }
 
-// stored fills the queue and returns the node to damage, which has all of it. The follower is the
-// node that the group prefers, drained: once revived it leads, and reads what it stored.
+// stored fills the queue and returns a caught-up node to corrupt. To get a follower, it drains the group's preferred
+// leader. That node leads again after it is revived, and then reads its own copy.
 func stored(ctx context.Context, w *cluster.Warren, p *pump, follower bool) (*cluster.Node, error) {
 	n := w.Nodes[0]
-	if err := declare(ctx, n, p.queue); err != nil { // led where it is declared
+	if err := declare(ctx, n, p.queue); err != nil { // n becomes the leader
 		return nil, err
 	}
 	if follower {
@@ -128,7 +129,7 @@ func stored(ctx context.Context, w *cluster.Warren, p *pump, follower bool) (*cl
 			return nil, err
 		}
 	}
-	if err := p.fill(ctx, w.Nodes[1], rottenMessages); err != nil {
+	if err := p.fill(ctx, w.Nodes[1], flipMessages); err != nil {
 		return nil, err
 	}
 	if err := limited(ctx, settleLimit, func(ctx context.Context) error { return w.Await(ctx, unapplied) }); err != nil {
@@ -144,7 +145,7 @@ func stored(ctx context.Context, w *cluster.Warren, p *pump, follower bool) (*cl
 	return n, nil
 }
 
-// unapplied names a group of which one node has applied more than another.
+// unapplied describes a group whose replicas have different applied indexes, or returns "".
 func unapplied(all []cluster.Status) string {
 	applied := map[uint64]uint64{}
 	for _, s := range all {
@@ -158,8 +159,8 @@ func unapplied(all []cluster.Status) string {
 	return ""
 }
 
-// meet makes a node come upon its damage.
-func meet(ctx context.Context, w *cluster.Warren, n *cluster.Node, p *pump, d rot) error {
+// triggerDetection makes a node read the corrupt record.
+func triggerDetection(ctx context.Context, w *cluster.Warren, n *cluster.Node, p *pump, d flipCase) error {
 	if d.follower {
 		if err := n.Revive(ctx); err != nil {
 			return err
@@ -183,7 +184,7 @@ func meet(ctx context.Context, w *cluster.Warren, n *cluster.Node, p *pump, d ro
 	return nil
 }
 
-// reported waits for a line of a node's log, and wants a family of its metrics to have counted the same.
+// reported waits for a log line, and requires that the corresponding metric is nonzero.
 func reported(ctx context.Context, n *cluster.Node, mark int, words, family string) (line string, err error) {
 	if err := limited(ctx, rebuiltLimit, func(ctx context.Context) (err error) {
 		line, err = n.Log.Await(ctx, mark, words)
@@ -191,8 +192,8 @@ func reported(ctx context.Context, n *cluster.Node, mark int, words, family stri
 	}); err != nil {
 		return "", fmt.Errorf("%s: %w", n.Name, err)
 	}
-	told, err := figure(ctx, n, family)
-	if err == nil && told == 0 {
+	got, err := metricSum(ctx, n, family)
+	if err == nil && got == 0 {
 		err = fmt.Errorf("%s of %s is 0, though it says: %s", family, n.Name, line)
 	}
 	return line, err
@@ -214,8 +215,8 @@ func leads(ctx context.Context, w *cluster.Warren, n *cluster.Node, queue string
 	})
 }
 
-// mended lets the node that was damaged deliver the rest.
-func mended(ctx context.Context, r *run, w *cluster.Warren, n *cluster.Node, p *pump) error {
+// drainRepaired makes the repaired node the leader and consumes the remaining messages from it.
+func drainRepaired(ctx context.Context, r *run, w *cluster.Warren, n *cluster.Node, p *pump) error {
 	for _, other := range w.Nodes {
 		if other != n {
 			if err := other.Drain(ctx); err != nil {
@@ -224,22 +225,22 @@ func mended(ctx context.Context, r *run, w *cluster.Warren, n *cluster.Node, p *
 		}
 	}
 	if err := leads(ctx, w, n, p.queue); err != nil {
-		return fmt.Errorf("%s does not lead with what it was given: %w", n.Name, err)
+		return fmt.Errorf("%s did not become the leader after the repair: %w", n.Name, err)
 	}
 	p.deaths++
 	rest := int(p.next - p.expected)
 	if err := limited(ctx, 2*rebuiltLimit, func(ctx context.Context) error { return p.drain(ctx, n, rest) }); err != nil {
-		return fmt.Errorf("drain what the replica was given: %w", err)
+		return fmt.Errorf("drain the repaired replica: %w", err)
 	}
 	r.printf("    %s delivered the other %d as they were published", n.Name, rest)
 	return nil
 }
 
-// figure is the sum of a family of a node's metrics.
-func figure(ctx context.Context, n *cluster.Node, family string) (sum float64, err error) {
+// metricSum returns the sum of one metric family on a node.
+func metricSum(ctx context.Context, n *cluster.Node, family string) (sum float64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	text, err := asked(ctx, http.MethodGet, "http://"+n.Metrics+"/metrics", nil)
+	text, err := httpRequest(ctx, http.MethodGet, "http://"+n.Metrics+"/metrics", nil)
 	if err != nil {
 		return 0, fmt.Errorf("metrics of %s: %w", n.Name, err)
 	}
@@ -255,10 +256,10 @@ func figure(ctx context.Context, n *cluster.Node, family string) (sum float64, e
 	return sum, nil
 }
 
-// hung freezes the file system of the node that leads a queue: another leads soon.
+// hung freezes the file system of a queue's leader. Another node must take over in time.
 func hung(ctx context.Context, r *run, w *cluster.Warren, disk *disk) (err error) {
 	n := w.Nodes[0]
-	if err := declare(ctx, n, "hung"); err != nil { // led where it is declared
+	if err := declare(ctx, n, "hung"); err != nil { // n becomes the leader
 		return err
 	}
 	ledger := traffic.NewLedger()

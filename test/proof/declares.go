@@ -14,30 +14,26 @@ import (
 const (
 	redeclared      = 1_000_000
 	redeclaredShort = 5_000
-	redeclarers     = 192    // channels: the more, the more share an entry
-	warmUp          = 50_000 // queues that come before the start is measured
+	redeclarers     = 192    // concurrent channels; more of them make larger Raft batches
+	warmUp          = 50_000 // queues that are declared before the baseline is measured
 	warmUpShort     = 250
 	warmBody        = 16 << 10
-	warmMessages    = 4000             // of each group: more than it keeps of its log
-	calmLook        = 15 * time.Second // longer than a group needs to come to rest
-	calmChange      = 0.01             // of memory and disk between two looks is rest
+	warmMessages    = 4000             // per group, and more than its log retains
+	stablePeriod    = 15 * time.Second // longer than a group takes to become idle
+	stableChange    = 0.01             // memory and disk use are stable if they fall by at most this fraction between samples
 	growth          = 1.05
 
-	// The short form begins with nodes in which nothing was filled, and grants so much on top.
+	// The short form skips most of the warm-up, so it allows this much extra growth.
 	shortSlackHeap  = 24 << 20 // bytes of anonymous memory
 	shortSlackDisk  = 64 << 20 // bytes: two segments of the log
 	shortSlackFiles = 8
 )
 
-// churnDefinitions declares and deletes replicated queues without end: nothing is left of
-// them. -n gives hundreds of thousands.
+// churnDefinitions declares and deletes many replicated queues and checks for leaks. -n counts 100,000 queues.
 //
-// The start is that of a node in use, not of an empty one. Some things fill up once and stay so, within their
-// bounds: the last lines of logs, the index of the segments that are written to, and Go's own tables, which are as
-// large as the largest heap has needed them.
-// Messages and queues fill them before anything is measured, so that all that a queue leaves behind comes on top and
-// shows. Memory is the whole resident set, after warrenctl force_gc at the start as at the end. The figures of
-// the unused nodes are for information.
+// The baseline is measured after a warm-up, because some bounded structures grow once: recent log lines, the index of
+// open segments, and the Go runtime's tables. Memory is the RSS after warrenctl force_gc. The results for unused nodes
+// are only informational.
 func churnDefinitions(ctx context.Context, r *run) error {
 	count, warm := redeclared, warmUp
 	switch {
@@ -52,7 +48,7 @@ func churnDefinitions(ctx context.Context, r *run) error {
 			return err
 		}
 		printFootprints(r, w, "unused", fresh)
-		if !r.short { // a few thousand queues fill nothing
+		if !r.short { // the short form has too few queues to fill those structures
 			if err := use(ctx, w); err != nil {
 				return err
 			}
@@ -60,7 +56,7 @@ func churnDefinitions(ctx context.Context, r *run) error {
 		if err := redeclare(ctx, w, "warm", warm); err != nil {
 			return err
 		}
-		before, err := calm(ctx, w)
+		before, err := awaitStable(ctx, w)
 		if err != nil {
 			return err
 		}
@@ -75,11 +71,11 @@ func churnDefinitions(ctx context.Context, r *run) error {
 			if err != nil {
 				return err
 			}
-			printFootprints(r, w, fmt.Sprintf("the %s quarter of %d queues declared and deleted in %.0f s, %.0f a second", part, count,
+			printFootprints(r, w, fmt.Sprintf("the %s quarter of %d queues declared and deleted in %.0f s, %.0f per second", part, count,
 				took.Seconds(), float64(count/4)/took.Seconds()), now)
 		}
-		if !r.short { // the end is measured as the start was
-			if _, err := calm(ctx, w); err != nil {
+		if !r.short { // measure under the same conditions as the baseline
+			if _, err := awaitStable(ctx, w); err != nil {
 				return err
 			}
 		}
@@ -102,7 +98,7 @@ func redeclare(ctx context.Context, w *cluster.Warren, prefix string, count int)
 	})
 }
 
-// use sends messages through every group of the cluster; empty queues are left.
+// use sends messages through every group. It leaves the empty queues in place.
 func use(ctx context.Context, w *cluster.Warren) error {
 	s, err := w.Nodes[0].Status(ctx)
 	if err != nil {
@@ -133,14 +129,14 @@ func use(ctx context.Context, w *cluster.Warren) error {
 	return nil
 }
 
-// calm waits until the nodes' memory and disk are at rest, and measures them.
-func calm(ctx context.Context, w *cluster.Warren) ([]footprint, error) {
-	ctx, cancel := context.WithTimeout(ctx, calmWithin)
+// awaitStable waits until the nodes' memory and disk use are stable, and returns them.
+func awaitStable(ctx context.Context, w *cluster.Warren) ([]footprint, error) {
+	ctx, cancel := context.WithTimeout(ctx, stableLimit)
 	defer cancel()
 	last, err := collected(ctx, w)
 	for err == nil {
-		if wait.Sleep(ctx, calmLook) != nil {
-			return nil, fmt.Errorf("the nodes do not come to rest: %w", ctx.Err())
+		if wait.Sleep(ctx, stablePeriod) != nil {
+			return nil, fmt.Errorf("the nodes did not reach a stable footprint: %w", ctx.Err())
 		}
 		var now []footprint
 		if now, err = collected(ctx, w); err != nil {
@@ -148,8 +144,8 @@ func calm(ctx context.Context, w *cluster.Warren) ([]footprint, error) {
 		}
 		rest := true
 		for i := range now {
-			rest = rest && float64(last[i].anonymous-now[i].anonymous) <= calmChange*float64(last[i].anonymous) &&
-				float64(last[i].disk-now[i].disk) <= calmChange*float64(last[i].disk)
+			rest = rest && float64(last[i].anonymous-now[i].anonymous) <= stableChange*float64(last[i].anonymous) &&
+				float64(last[i].disk-now[i].disk) <= stableChange*float64(last[i].disk)
 		}
 		if last = now; rest {
 			return now, nil
@@ -158,7 +154,7 @@ func calm(ctx context.Context, w *cluster.Warren) ([]footprint, error) {
 	return nil, err
 }
 
-// collected measures the nodes once they have given back the memory that they can do without.
+// collected measures the nodes after a forced garbage collection.
 func collected(ctx context.Context, w *cluster.Warren) ([]footprint, error) {
 	for _, n := range w.Nodes {
 		if err := n.FreeMemory(ctx); err != nil {
@@ -168,7 +164,7 @@ func collected(ctx context.Context, w *cluster.Warren) ([]footprint, error) {
 	return footprints(w)
 }
 
-// footprint is what a node holds of the machine.
+// footprint is a node's resource use.
 type footprint struct {
 	rss, anonymous, disk int64 // bytes
 	files                int
@@ -201,17 +197,16 @@ func footprints(w *cluster.Warren) ([]footprint, error) {
 	return all, nil
 }
 
-// unchanged waits until every node holds about what it held before: what was
-// deleted is reclaimed in the background, and memory goes back by and by.
+// unchanged waits until every node is close to its baseline. Compaction and the release of memory take time.
 func unchanged(ctx context.Context, r *run, w *cluster.Warren, before []footprint) error {
-	ctx, cancel := context.WithTimeout(ctx, calmWithin)
+	ctx, cancel := context.WithTimeout(ctx, stableLimit)
 	defer cancel()
 	holds := footprint.holds
 	if r.short {
 		holds = footprint.holdsUnfilled
 	}
 	var last []footprint
-	err := wait.Poll(ctx, calmLook, func() error {
+	err := wait.Poll(ctx, stablePeriod, func() error {
 		now, err := collected(ctx, w)
 		if err != nil {
 			cancel()
@@ -231,22 +226,22 @@ func unchanged(ctx context.Context, r *run, w *cluster.Warren, before []footprin
 	return err
 }
 
-// holds tells whether now is within the bounds of growth. The system may take idle pages of the program away
-// meanwhile, which makes no room for the anonymous part to grow.
+// holds reports whether now is within the allowed growth. The kernel may evict pages of the executable, which must not
+// hide a growth of anonymous memory.
 func (f footprint) holds(now footprint) bool {
 	return float64(max(now.rss, f.rss+now.anonymous-f.anonymous)) <= growth*float64(f.rss) &&
 		float64(now.disk) <= growth*float64(f.disk) &&
 		float64(now.files) <= growth*float64(f.files)
 }
 
-// holdsUnfilled is holds for the short form.
+// holdsUnfilled applies the looser bounds of the short form.
 func (f footprint) holdsUnfilled(now footprint) bool {
 	return float64(now.anonymous) <= growth*float64(f.anonymous)+shortSlackHeap &&
 		float64(now.disk) <= growth*float64(f.disk)+shortSlackDisk &&
 		now.files <= f.files+shortSlackFiles
 }
 
-// changes says what has become of each figure.
+// changes formats the change of each measurement.
 func (f footprint) changes(now footprint) string {
 	change := func(from, to int64, unit string) string {
 		return fmt.Sprintf("%d -> %d%s (%+.1f %%)", from, to, unit, 100*float64(to-from)/float64(from))

@@ -9,13 +9,13 @@ import (
 	"syscall"
 )
 
-// fillStep is the least that is tried when a disk is filled.
+// fillStep is the smallest allocation that fill attempts.
 const fillStep = int64(4) << 10
 
-// disk is a file system of its own in a file.
+// disk is a loop-mounted file system.
 type disk struct{ image, dir string }
 
-// mount puts a file system of its own, of a size as in 1G, over a folder. It needs to be root.
+// mount mounts a new file system on dir, with a size such as "1G". It requires root.
 func mount(ctx context.Context, dir, size string) (*disk, error) {
 	d := &disk{image: dir + ".img", dir: dir}
 	for _, argv := range [][]string{
@@ -38,11 +38,11 @@ func (d *disk) unmount() error {
 	return errors.Join(system(context.Background(), "umount", "-l", d.dir), os.Remove(d.image))
 }
 
-// other is a file of somebody else's on the disk.
+// other returns the path of the filler file.
 func (d *disk) other() string { return filepath.Join(d.dir, "other") }
 
-// fill lets somebody else's file grow until so much is free for anybody; 0: until nothing
-// is left for root either.
+// fill grows the filler file until leave bytes are available. If leave is 0, it also uses up the blocks reserved for
+// root.
 func (d *disk) fill(leave int64) (err error) {
 	f, err := os.OpenFile(d.other(), os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -78,5 +78,5 @@ func (d *disk) fill(leave int64) (err error) {
 	return nil
 }
 
-// clear takes that file away.
+// clear removes the filler file.
 func (d *disk) clear() error { return os.Remove(d.other()) }

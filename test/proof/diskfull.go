@@ -14,14 +14,14 @@ import (
 
 const (
 	smallDisk      = "700M"
-	shortFree      = int64(150) << 20 // free on a disk that is short, and takes segments still
-	fullRate       = 300              // messages a second of each queue
+	shortFree      = int64(150) << 20 // low enough for a disk alarm, but enough for new segments
+	fullRate       = 300              // messages per second for each queue
 	fullSize       = 1 << 10
-	fullGap        = 5 * time.Second  // between confirms when one node's disk is short or full
-	fullReturn     = 60 * time.Second // until a node whose disk has room again leads what it should
-	fullAnswer     = 10 * time.Second // until publishers wait, and until they go on
+	fullGap        = 5 * time.Second  // longest gap between confirms while one disk is low or full
+	fullReturn     = 60 * time.Second // time limit for regaining leadership after space is freed
+	fullAnswer     = 10 * time.Second // time limit for blocking or unblocking publishers
 	bulkBody       = 16 << 10
-	bulkMessages   = 10_000 // several segments: the full disk takes no more of it
+	bulkMessages   = 10_000 // several segments, so the full disk must refuse one
 	pileMessages   = 50_000 // more than the disks hold
 	pileAnswer     = 2 * time.Minute
 	stockMessages  = 2000
@@ -41,12 +41,12 @@ type fullRun struct {
 	lanes
 }
 
-// diskfull lets the disk of one node run short, then full, then all of them run short.
+// diskfull tests low space on one node, then a full disk, and then low space on all nodes.
 func diskfull(ctx context.Context, r *run) error {
 	return withDisks(ctx, r, cluster.Options{}, []string{smallDisk, smallDisk, smallDisk}, func(w *cluster.Warren, disks []*disk) error {
 		f := &fullRun{run: r, w: w, disk: disks[0]}
 		defer f.stop()
-		for i, at := range w.Nodes { // a queue led by each, whose publisher is at the next
+		for i, at := range w.Nodes { // each node leads one queue, whose publisher uses the next node
 			if err := f.open(ctx, at, fmt.Sprintf("disk-%d", i+1), i+1); err != nil {
 				return err
 			}
@@ -63,7 +63,7 @@ func diskfull(ctx context.Context, r *run) error {
 			return err
 		}
 		if !r.short {
-			if err := f.piled(ctx); err != nil {
+			if err := f.fillWithBacklog(ctx); err != nil {
 				return err
 			}
 		}
@@ -79,7 +79,7 @@ func diskfull(ctx context.Context, r *run) error {
 // open begins the traffic of one queue.
 func (f *fullRun) open(ctx context.Context, at *cluster.Node, queue string, shift int) error {
 	addrs := f.w.Addrs()
-	to, from := addrs[shift%len(addrs):], addrs[(shift+1)%len(addrs):] // the first is used
+	to, from := addrs[shift%len(addrs):], addrs[(shift+1)%len(addrs):] // clients start with the first address
 	l, err := startLane(ctx, at, traffic.Publisher{Addrs: to, Queue: queue, Rate: fullRate, Window: fullRate, Size: fullSize})
 	if err != nil {
 		return err
@@ -89,8 +89,7 @@ func (f *fullRun) open(ctx context.Context, at *cluster.Node, queue string, shif
 	return l.awaitConfirms(ctx, drainLimit, l.rate)
 }
 
-// short leaves the node little room: others take over what it leads, and publishers
-// hardly wait.
+// short leaves the first node little disk space. Its groups must move with only a brief gap in confirms.
 func (f *fullRun) short(ctx context.Context) error {
 	begin := f.watch()
 	if err := f.disk.fill(shortFree); err != nil {
@@ -98,7 +97,7 @@ func (f *fullRun) short(ctx context.Context) error {
 	}
 	n := f.w.Nodes[0]
 	if err := limited(ctx, fullAnswer, func(ctx context.Context) error { return f.w.Await(ctx, f.leadsNothing) }); err != nil {
-		return fmt.Errorf("%s is short of disk: %w", n.Name, err)
+		return fmt.Errorf("%s is low on disk space: %w", n.Name, err)
 	}
 	took := time.Since(begin)
 	gap, err := f.checkGap(ctx, fullGap)
@@ -107,8 +106,7 @@ func (f *fullRun) short(ctx context.Context) error {
 	return err
 }
 
-// full leaves the node no room at all while several segments go by, and then lets
-// it have its room again.
+// full fills the first node's disk, publishes several segments of messages, and frees the space again.
 func (f *fullRun) full(ctx context.Context) error {
 	n := f.w.Nodes[0]
 	f.watch()
@@ -124,13 +122,13 @@ func (f *fullRun) full(ctx context.Context) error {
 		return through(ctx, f.w.Nodes[1], f.w.Nodes[2], bulk, bulkMessages)
 	})
 	if err != nil {
-		return fmt.Errorf("%s has no room: %w", n.Name, err)
+		return fmt.Errorf("%s has a full disk: %w", n.Name, err)
 	}
 	if _, err := n.Log.Await(ctx, mark, fullSegments); err != nil {
 		return fmt.Errorf("%s was not full: %w", n.Name, err)
 	}
 	gap, err := f.checkGap(ctx, fullGap)
-	f.printf("%s has no room, and %d MiB went by: longest time without a confirm on a queue %.2f s (limit %.0f s)",
+	f.printf("%s has a full disk, and %d MiB went by: longest time without a confirm on a queue %.2f s (limit %.0f s)",
 		n.Name, bulkMessages*bulkBody>>20, gap.Seconds(), fullGap.Seconds())
 	if err != nil {
 		return err
@@ -138,7 +136,7 @@ func (f *fullRun) full(ctx context.Context) error {
 	if !n.Running() {
 		return fmt.Errorf("%s ended with code %d: %s", n.Name, n.ExitCode(), n.Log.Tail(1))
 	}
-	if !f.run.short { // a shorter proof leaves this out
+	if !f.run.short {
 		if err := f.restart(ctx); err != nil {
 			return err
 		}
@@ -153,17 +151,16 @@ func (f *fullRun) full(ctx context.Context) error {
 		}
 	}
 	if err := limited(ctx, fullReturn, f.w.AwaitSettled); err != nil {
-		return fmt.Errorf("%s has room again: %w", n.Name, err)
+		return fmt.Errorf("%s has free space again: %w", n.Name, err)
 	}
 	took := time.Since(begin)
 	gap, err = f.checkGap(ctx, fullGap)
-	f.printf("%s has room again: caught up, and leaders back, after %.1f s (limit %.0f s); longest time without a confirm %.2f s",
+	f.printf("%s has free space again: caught up, and leaders back, after %.1f s (limit %.0f s); longest time without a confirm %.2f s",
 		n.Name, took.Seconds(), fullReturn.Seconds(), gap.Seconds())
 	return err
 }
 
-// restart kills the node whose disk is full and starts it: it serves, or ends with a word
-// on why.
+// restart kills and starts the node whose disk is full. It must either serve clients or exit with code 1.
 func (f *fullRun) restart(ctx context.Context) error {
 	n := f.w.Nodes[0]
 	if err := errors.Join(n.Kill(), n.Start()); err != nil {
@@ -174,14 +171,14 @@ func (f *fullRun) restart(ctx context.Context) error {
 		return nil
 	}
 	if n.Running() || n.ExitCode() != 1 {
-		return fmt.Errorf("%s neither starts on a full disk nor ends in good order: %s", n.Name, n.Log.Tail(3))
+		return fmt.Errorf("%s neither starts on a full disk nor exits cleanly: %s", n.Name, n.Log.Tail(3))
 	}
-	f.printf("    killed, it waits for room: %s", n.Log.Tail(1))
+	f.printf("    killed, it needs free space: %s", n.Log.Tail(1))
 	return nil
 }
 
-// allShort lets all nodes want more disk than there is: publishers are told and wait,
-// consumers go on, and so do the publishers when the limit is lowered.
+// allShort raises a disk alarm on every node. Publishers must be blocked until the alarm clears, while consumers
+// continue.
 func (f *fullRun) allShort(ctx context.Context) error {
 	stock := &pump{queue: "stock", size: bulkBody, window: 500}
 	if err := declare(ctx, f.w.Nodes[1], stock.queue); err != nil {
@@ -193,7 +190,7 @@ func (f *fullRun) allShort(ctx context.Context) error {
 	f.watch()
 	begin := time.Now()
 	err := f.blocked(ctx, func() error {
-		f.printf("all disks are short: a publisher is told after %.1f s", time.Since(begin).Seconds())
+		f.printf("all disks are short: a publisher is blocked after %.1f s", time.Since(begin).Seconds())
 		before, err := f.quiet(ctx)
 		if err != nil {
 			return err
@@ -219,7 +216,7 @@ func (f *fullRun) allShort(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	f.printf("    the limit is lowered: the publisher goes on after %.1f s", time.Since(begin).Seconds())
+	f.printf("    the limit is lowered: the publisher resumes after %.1f s", time.Since(begin).Seconds())
 	for _, l := range f.lanes {
 		if err := l.awaitConfirms(ctx, fullAnswer, l.rate); err != nil {
 			return fmt.Errorf("%s after the alarm: %w", l.queue, err)
@@ -228,7 +225,7 @@ func (f *fullRun) allShort(ctx context.Context) error {
 	return nil
 }
 
-// limit sets the limit of free disk of all nodes.
+// limit sets the free disk space limit on all nodes.
 func (f *fullRun) limit(ctx context.Context, limit string) error {
 	for _, n := range f.w.Nodes {
 		if err := n.LimitDisk(ctx, limit); err != nil {
@@ -238,8 +235,8 @@ func (f *fullRun) limit(ctx context.Context, limit string) error {
 	return nil
 }
 
-// blocked makes all nodes short, sees that a publisher is told, runs do, which ends that,
-// and sees that the publisher is told again.
+// blocked raises a disk alarm on every node and waits for connection.blocked. It then calls do, which must clear the
+// alarms, and waits for connection.unblocked.
 func (f *fullRun) blocked(ctx context.Context, do func() error) error {
 	if err := declare(ctx, f.w.Nodes[2], "stock-2"); err != nil {
 		return err
@@ -261,7 +258,7 @@ func (f *fullRun) blocked(ctx context.Context, do func() error) error {
 	return p.await(ctx, false, fullAnswer)
 }
 
-// quiet waits until nothing is confirmed any more: what was on its way is.
+// quiet waits until the confirms of in-flight messages have stopped, and returns the total.
 func (f *fullRun) quiet(ctx context.Context) (confirmed int, err error) {
 	for begin := time.Now(); time.Since(begin) < fullAnswer; {
 		before := f.confirmed()
@@ -275,7 +272,7 @@ func (f *fullRun) quiet(ctx context.Context) (confirmed int, err error) {
 	return 0, fmt.Errorf("publishers did not wait within %v of all disks' shortage", fullAnswer)
 }
 
-// leadsNothing says what the first node leads still.
+// leadsNothing returns "" once other nodes lead all groups. Until then it describes a group that has not moved.
 func (f *fullRun) leadsNothing(all []cluster.Status) string {
 	for _, s := range all {
 		for _, g := range s.Groups {

@@ -11,9 +11,9 @@ import (
 	"github.com/warrenmq/warren/test/proof/traffic"
 )
 
-// piled lets a backlog alone fill the disks until publishers wait, and sees that taking it away, and
-// nothing else, lets them go on.
-func (f *fullRun) piled(ctx context.Context) error {
+// fillWithBacklog fills the disks with a backlog until publishers are blocked. Consuming the backlog must be enough to unblock
+// them.
+func (f *fullRun) fillWithBacklog(ctx context.Context) error {
 	pile := &pump{queue: "pile", size: bulkBody, window: 500}
 	if err := declare(ctx, f.w.Nodes[1], pile.queue); err != nil {
 		return err
@@ -29,14 +29,14 @@ func (f *fullRun) piled(ctx context.Context) error {
 	if err := p.await(ctx, true, pileAnswer); err != nil {
 		return fmt.Errorf("a backlog on small disks: %w", err)
 	}
-	f.printf("a backlog fills the disks: a publisher is told after %.1f s", time.Since(begin).Seconds())
+	f.printf("a backlog fills the disks: a publisher is blocked after %.1f s", time.Since(begin).Seconds())
 	begin = time.Now()
 	drained := make(chan error, 1)
 	go func() { drained <- pile.drain(ctx, f.w.Nodes[2], pileMessages) }()
 	if err := p.await(ctx, false, pileAnswer); err != nil {
 		return fmt.Errorf("the backlog is taken away: %w", err)
 	}
-	f.printf("    it is drained: the publisher goes on after %.1f s", time.Since(begin).Seconds())
+	f.printf("    it is drained: the publisher resumes after %.1f s", time.Since(begin).Seconds())
 	if err := errors.Join(<-filled, <-drained); err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ type blockable struct {
 	conn    *traffic.Conn
 	channel *amqp.Channel
 	queue   string
-	told    chan amqp.Blocking
+	got     chan amqp.Blocking
 }
 
 // listen opens a publisher to a queue.
@@ -58,27 +58,27 @@ func (f *fullRun) listen(ctx context.Context, queue string) (*blockable, error) 
 	if err != nil {
 		return nil, err
 	}
-	return &blockable{conn: c, channel: ch, queue: queue, told: c.NotifyBlocked(make(chan amqp.Blocking, 8))}, nil
+	return &blockable{conn: c, channel: ch, queue: queue, got: c.NotifyBlocked(make(chan amqp.Blocking, 8))}, nil
 }
 
-// await waits until the publisher is told that it is blocked, or that it is not any more.
+// await waits for connection.blocked if active is set, and otherwise for connection.unblocked.
 func (b *blockable) await(ctx context.Context, active bool, limit time.Duration) error {
 	late := time.After(limit)
 	for {
-		if active { // a connection is blocked when it publishes; one that is, is not read from
+		if active { // only a publish triggers blocking, and the broker then stops reading
 			if err := b.channel.PublishWithContext(ctx, "", b.queue, false, false, amqp.Publishing{}); err != nil {
 				return fmt.Errorf("publish: %w", err)
 			}
 		}
 		select {
-		case t := <-b.told:
+		case t := <-b.got:
 			if t.Active != active || (active && t.Reason != reasonDiskFull) {
 				return fmt.Errorf("told blocked %v, %q", t.Active, t.Reason)
 			}
 			return nil
 		case <-time.After(100 * time.Millisecond):
 		case <-late:
-			return fmt.Errorf("a publisher was not told within %v: blocked %v", limit, active)
+			return fmt.Errorf("a publisher got no notification within %v: blocked %v", limit, active)
 		case <-ctx.Done():
 			return ctx.Err()
 		}

@@ -18,15 +18,15 @@ import (
 
 const (
 	elasticRate     = 2000 // messages a second, over all queues
-	elasticKeptUp   = 0.9  // of that rate must be confirmed, in the full form
+	elasticKeptUp   = 0.9  // fraction of elasticRate that the full form must reach
 	elasticSize     = 512
 	elasticGap      = 2 * time.Second
-	elasticSettle   = 3 * time.Minute  // after a node came, went or lost its disk
-	homeLimit       = 60 * time.Second // after a restart, until leaders are in balance
+	elasticSettle   = 3 * time.Minute  // time limit for converging after a membership change or a lost disk
+	homeLimit       = 60 * time.Second // time limit for balancing the leaders after a restart
 	elasticStop     = 20 * time.Second
 	elasticFounding = 3
-	elasticQueues   = 240 // that nobody uses, spread over all groups
-	elasticUneven   = 25  // queues that a node may lead more than another soon after nodes have joined: whole groups move, of 20 and a few
+	elasticQueues   = 240 // idle queues, spread over all groups
+	elasticUneven   = 25  // allowed difference in queues led per node; they move in groups of just over 20
 )
 
 // elasticRun is a cluster under traffic whose nodes come and go.
@@ -36,8 +36,8 @@ type elasticRun struct {
 	lanes
 }
 
-// elastic adds nodes, restarts all, replaces a disk, and takes nodes away, and the
-// clients notice no more than lost connections.
+// elastic adds nodes, restarts all of them, replaces a disk and removes nodes. Clients may notice only lost
+// connections.
 func elastic(ctx context.Context, r *run) error {
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
 		e := &elasticRun{run: r, w: w}
@@ -54,7 +54,7 @@ func elastic(ctx context.Context, r *run) error {
 
 func (e *elasticRun) all(ctx context.Context) error {
 	for i := range 4 {
-		// The last queue is not consumed before the end: what moves has contents.
+		// The last queue is consumed only at the end, so that replicas move with a backlog.
 		if err := e.open(ctx, e.w.Nodes[i%elasticFounding], fmt.Sprintf("elastic-%d", i+1), elasticRate/4, i < 3); err != nil {
 			return err
 		}
@@ -85,14 +85,14 @@ func (e *elasticRun) all(ctx context.Context) error {
 	}
 	for len(e.w.Nodes) > elasticFounding {
 		n := e.w.Nodes[len(e.w.Nodes)-1]
-		if err := e.phase(ctx, "farewell of "+n.Name, elasticSettle, func(ctx context.Context) error { return e.dismiss(ctx, n) }); err != nil {
+		if err := e.phase(ctx, "removal of "+n.Name, elasticSettle, func(ctx context.Context) error { return e.removeNode(ctx, n) }); err != nil {
 			return err
 		}
 	}
 	rate := float64(e.confirmed()-before) / time.Since(begin).Seconds()
-	e.printf("%.0f confirms a second meanwhile", rate)
-	if rate < elasticKeptUp*elasticRate && !e.short { // a rate wants a machine to itself
-		return fmt.Errorf("%.0f confirms a second, of %d", rate, elasticRate)
+	e.printf("%.0f confirms per second meanwhile", rate)
+	if rate < elasticKeptUp*elasticRate && !e.short { // a throughput check needs an idle machine
+		return fmt.Errorf("%.0f confirms per second, of %d", rate, elasticRate)
 	}
 	for _, l := range e.lanes {
 		if l.consuming == nil {
@@ -116,7 +116,7 @@ func (e *elasticRun) grow(ctx context.Context) error {
 		names = names[:1]
 	}
 	for _, name := range names {
-		err := e.phase(ctx, "welcome of "+name, elasticSettle, func(ctx context.Context) error {
+		err := e.phase(ctx, "addition of "+name, elasticSettle, func(ctx context.Context) error {
 			_, err := e.w.Add(ctx, name)
 			return err
 		})
@@ -128,7 +128,7 @@ func (e *elasticRun) grow(ctx context.Context) error {
 	return e.open(ctx, last, "elastic-"+last.Name, elasticRate/20, true)
 }
 
-// shared waits until each node leads its share of the queues, also those that have joined.
+// shared waits until all nodes, including new ones, lead about the same number of queues.
 func (e *elasticRun) shared(ctx context.Context) error {
 	leads := make(map[string]int)
 	err := e.w.Await(ctx, func(all []cluster.Status) string {
@@ -167,8 +167,7 @@ func (e *elasticRun) open(ctx context.Context, at *cluster.Node, queue string, r
 	return l.awaitConfirms(ctx, drainLimit, rate/4)
 }
 
-// phase changes the nodes under traffic, waits until nothing is left of the change, and
-// measures what the publishers noticed.
+// phase applies a change under load, waits for the cluster to converge, and checks the longest gap between confirms.
 func (e *elasticRun) phase(ctx context.Context, what string, limit time.Duration, change func(context.Context) error) error {
 	begin := e.watch()
 	err := limited(ctx, limit, change)
@@ -184,7 +183,7 @@ func (e *elasticRun) phase(ctx context.Context, what string, limit time.Duration
 	return nil
 }
 
-// restart is SIGTERM and a start.
+// restart stops a node with SIGTERM and starts it again.
 func (e *elasticRun) restart(ctx context.Context, n *cluster.Node) error {
 	begin := time.Now()
 	if err := n.Stop(ctx); err != nil {
@@ -196,8 +195,8 @@ func (e *elasticRun) restart(ctx context.Context, n *cluster.Node) error {
 	return startNode(ctx, n)
 }
 
-// dismiss takes a node away for good.
-func (e *elasticRun) dismiss(ctx context.Context, n *cluster.Node) error {
+// removeNode drains, stops and forgets a node.
+func (e *elasticRun) removeNode(ctx context.Context, n *cluster.Node) error {
 	if err := n.Drain(ctx); err != nil {
 		return err
 	}

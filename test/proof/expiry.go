@@ -14,16 +14,16 @@ import (
 )
 
 const (
-	expiryAhead    = 100_000 // messages that stay, in front of those that expire
+	expiryAhead    = 100_000 // messages without a TTL at the head of the queue
 	expiryMessages = 200
-	expiryLongest  = 8 * time.Second       // to live, of the first
-	expiryStep     = 20 * time.Millisecond // less, of each next one
+	expiryLongest  = 8 * time.Second       // TTL of the first expiring message
+	expiryStep     = 20 * time.Millisecond // each later TTL is shorter by this much
 	expiryLate     = time.Second
-	expiryLateBusy = 3 * time.Second // in the short form, whatever else runs on the machine
+	expiryLateBusy = 3 * time.Second // the short form may run on a busy machine
 )
 
-// expiry lets messages expire behind many that stay, the last one first, in a replicated and in a transient queue.
-// It measures from before a message is published until its dead letter is with a consumer at another node.
+// expiry lets messages expire in reverse order behind a backlog, in a replicated and in a transient queue. It measures
+// from before the publish until a consumer on another node receives the dead-lettered message.
 func expiry(ctx context.Context, r *run) error {
 	limit := expiryLate
 	if r.short {
@@ -45,7 +45,7 @@ func expiry(ctx context.Context, r *run) error {
 	})
 }
 
-// expireBehind returns by how much the latest message missed its time.
+// expireBehind returns the longest delay of an expiry.
 func expireBehind(ctx context.Context, w *cluster.Warren, queue string, durable bool) (time.Duration, error) {
 	p, dead := &pump{queue: queue, size: 64, window: 4000}, queue+".dead"
 	if err := declare(ctx, w.Nodes[2], dead); err != nil {
@@ -69,11 +69,11 @@ func expireBehind(ctx context.Context, w *cluster.Warren, queue string, durable 
 			return 0, fmt.Errorf("publish: %w", err)
 		}
 	}
-	return latestLetter(ctx, w.Nodes[1], &pump{queue: dead})
+	return longestExpiryDelay(ctx, w.Nodes[1], &pump{queue: dead})
 }
 
-// latestLetter takes the dead letters, whose bodies say when they were due.
-func latestLetter(ctx context.Context, n *cluster.Node, p *pump) (latest time.Duration, err error) {
+// longestExpiryDelay consumes the dead-lettered messages and returns the longest delay. Each body holds its expiry time.
+func longestExpiryDelay(ctx context.Context, n *cluster.Node, p *pump) (latest time.Duration, err error) {
 	c, ch, err := openChannel(ctx, n.AMQP, pumpHeartbeat)
 	if err != nil {
 		return 0, err

@@ -16,14 +16,14 @@ const (
 	failoverWindow = 5000
 	failoverSize   = 256
 
-	killGapLimit = 1500 * time.Millisecond // a killed process is seen at once
-	stopGapLimit = 6 * time.Second         // a silent one by its heartbeats
-	returnLimit  = 15 * time.Second        // a killed node serves again
-	wholeLimit   = 30 * time.Second        // and nothing is left of the fault
+	killGapLimit = 1500 * time.Millisecond // peers detect a killed process immediately
+	stopGapLimit = 6 * time.Second         // detecting a suspended process takes a heartbeat timeout
+	returnLimit  = 15 * time.Second        // time limit for a restarted node to serve clients
+	healthyLimit = 30 * time.Second        // time limit for the cluster to recover fully
 	drainLimit   = 60 * time.Second
 )
 
-// role is what a node is for the traffic when it is struck.
+// role selects the node that a fault hits.
 type role int
 
 const (
@@ -36,7 +36,7 @@ func (r role) String() string {
 	return [...]string{"the publisher's node", "the leader's node", "the consumer's node"}[r]
 }
 
-// failoverRun is the traffic through three nodes and what was measured.
+// failoverRun is the state of the failover proof.
 type failoverRun struct {
 	*run
 	w         *cluster.Warren
@@ -44,12 +44,11 @@ type failoverRun struct {
 	ledger    *traffic.Ledger
 	publisher *traffic.Publisher
 	consumer  *traffic.Consumer
-	slowest   time.Duration // of a node's return
+	slowest   time.Duration // longest recovery after a restart
 }
 
-// failover publishes through one node to a queue led by the second, with the
-// consumer on the third, kills and stops each in turn, and holds the broker to
-// its promises about every single message.
+// failover puts a publisher, the queue's leader and a consumer on three different nodes. It kills and suspends each
+// node in turn, and checks the guarantees for every message.
 func failover(ctx context.Context, r *run) error {
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
 		f := &failoverRun{run: r, w: w, queue: "failover", ledger: traffic.NewLedger()}
@@ -89,11 +88,11 @@ func (f *failoverRun) strikeAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	f.printf("slowest return of a killed node until the cluster was whole: %.1f s", f.slowest.Seconds())
+	f.printf("slowest return of a killed node until the cluster had recovered: %.1f s", f.slowest.Seconds())
 	return f.rounds(ctx, "SIGSTOP", stops, stopRoles, stopGapLimit, f.pause)
 }
 
-// rounds strikes the node of each role in turn, times times, and prints the gaps.
+// rounds repeatedly injects a fault into the node of each role, and prints the gaps between confirms.
 func (f *failoverRun) rounds(ctx context.Context, how string, times int, roles []role, limit time.Duration, strike func(context.Context, *cluster.Node) error) error {
 	gaps := make(map[role][]time.Duration)
 	for i := range times {
@@ -120,7 +119,8 @@ func (f *failoverRun) rounds(ctx context.Context, how string, times int, roles [
 	return nil
 }
 
-// once puts the traffic in its places, strikes, and waits until all is whole again.
+// once moves the clients to their nodes, injects one fault, and returns the longest gap until the cluster has
+// recovered.
 func (f *failoverRun) once(ctx context.Context, which role, strike func(context.Context, *cluster.Node) error) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
@@ -143,14 +143,14 @@ func (f *failoverRun) once(ctx context.Context, which role, strike func(context.
 	if err := strike(ctx, struck); err != nil {
 		return 0, err
 	}
-	err = limited(ctx, wholeLimit, f.w.AwaitWhole)
+	err = limited(ctx, healthyLimit, f.w.AwaitWhole)
 	if err == nil {
 		err = f.ledger.MoreConfirmed(ctx, failoverRate/2)
 	}
 	return f.ledger.LongestGap(), err
 }
 
-// kill ends a node without a word, lets the others go on and starts it again.
+// kill sends SIGKILL to a node, and restarts it once the other nodes confirm messages again.
 func (f *failoverRun) kill(ctx context.Context, n *cluster.Node) error {
 	if err := n.Kill(); err != nil {
 		return err
@@ -165,12 +165,12 @@ func (f *failoverRun) kill(ctx context.Context, n *cluster.Node) error {
 	if err := limited(ctx, returnLimit, n.AwaitReady); err != nil {
 		return err
 	}
-	err := limited(ctx, wholeLimit, f.w.AwaitWhole)
+	err := limited(ctx, healthyLimit, f.w.AwaitWhole)
 	f.slowest = max(f.slowest, time.Since(begin))
 	return err
 }
 
-// pause stops a node for at least eight seconds of the others' traffic.
+// pause suspends a node until the other nodes have confirmed eight seconds' worth of messages.
 func (f *failoverRun) pause(ctx context.Context, n *cluster.Node) error {
 	if err := n.Pause(); err != nil {
 		return err

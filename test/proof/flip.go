@@ -10,20 +10,20 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// segmentAge is one of the segments that rottenMessages fill.
+// segmentAge selects the segment to corrupt.
 type segmentAge struct {
 	name    string
-	message uint64 // whose body is damaged; in the oldest it is whatever stands in the middle of the file
-	past    int    // so many messages are drained to get beyond the damage
+	message uint64 // the message to corrupt; the oldest segment is corrupted in its middle instead
+	past    int    // number of messages to consume to get past the corruption
 }
 
 var (
-	oldestSegment = segmentAge{name: "oldest", past: rottenMessages / 2}
+	oldestSegment = segmentAge{name: "oldest", past: flipMessages / 2}
 	middleSegment = segmentAge{name: "middle", message: 80_001, past: 90_000}
 	openSegment   = segmentAge{name: "open", message: 140_001, past: 145_000}
 )
 
-// flip changes one bit in a segment of a node's log, by way of the file system: the running node sees it.
+// flip changes one bit in a segment file, so that the running node sees the change.
 func flip(n *cluster.Node, age segmentAge) (where string, err error) {
 	path, at, err := aim(n, age)
 	if err != nil {
@@ -44,7 +44,7 @@ func flip(n *cluster.Node, age segmentAge) (where string, err error) {
 	return fmt.Sprintf("%s at %d", filepath.Base(path), at), nil
 }
 
-// aim finds the byte to damage, and makes sure that its segment is of the age that was asked for.
+// aim finds the byte to corrupt, and checks that its segment has the requested age.
 func aim(n *cluster.Node, age segmentAge) (path string, at int64, err error) {
 	segments, err := filepath.Glob(filepath.Join(n.Dir, "log", "*.seg")) // the oldest first
 	if err != nil || len(segments) < 3 {
@@ -66,17 +66,17 @@ func aim(n *cluster.Node, age segmentAge) (path string, at int64, err error) {
 		if at < 0 {
 			continue
 		}
-		if newest := bodyAt(content, rottenMessages-1) >= 0; newest != (age == openSegment) {
+		if newest := bodyAt(content, flipMessages-1) >= 0; newest != (age == openSegment) {
 			return "", 0, fmt.Errorf("message %d is in %s, which is not that one", age.message, filepath.Base(path))
 		}
-		return path, int64(at + rottenBody/2), nil
+		return path, int64(at + flipBody/2), nil
 	}
 	return "", 0, fmt.Errorf("message %d is in none behind the oldest", age.message)
 }
 
-// bodyAt is where the body of a pump's message begins in a segment, or -1.
+// bodyAt returns the offset of a pump message's body in a segment, or -1.
 func bodyAt(segment []byte, number uint64) int {
-	body := make([]byte, rottenBody)
+	body := make([]byte, flipBody)
 	stamp(body, number)
 	return bytes.Index(segment, body)
 }

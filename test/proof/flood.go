@@ -15,45 +15,45 @@ import (
 	"github.com/warrenmq/warren/test/internal/wait"
 )
 
-// The budgets of a node, as they are configured or built in.
+// The memory budgets of a node.
 const (
 	floodTransient = 64 << 20 // --transient-bytes of all nodes
-	logCache       = 48 << 20 // the log's cache
-	sessionBytes   = 16 << 20 // what one node's publishers have unanswered for one group, or for one node's transient queues
-	answerBytes    = 1 << 20  // what a client may have unread
-	windowBytes    = 1 << 20  // what a consumer may have unread
-	socketBytes    = 20 << 20 // of a connection, in both directions, in Linux's buffers at most
-	unackedBytes   = 256      // what the broker notes of a delivery that is not acknowledged, at its edge and where it is led
+	logCache       = 48 << 20
+	sessionBytes   = 16 << 20 // unconfirmed publishes from one node to one group, or to one node's transient queues
+	answerBytes    = 1 << 20  // unread responses per client
+	windowBytes    = 1 << 20  // unread deliveries per consumer
+	socketBytes    = 20 << 20 // Linux socket buffers per connection, in both directions
+	unackedBytes   = 256      // state per unacknowledged delivery, on the edge and the leader
 
-	// garbageFactor: Go lets garbage grow to the size of what is in use.
+	// garbageFactor accounts for Go letting the heap grow to twice the live size.
 	garbageFactor = 2
-	floodSlack    = 64 << 20 // stacks, the runtime's own, buffers of sockets and streams
+	floodSlack    = 64 << 20 // stacks, runtime overhead, and socket and stream buffers
 
-	neighbourWorst  = 5 * time.Second // one confirm beside the flood
-	neighbourMedian = 500 * time.Millisecond
+	neighborWorst  = 5 * time.Second // longest confirm latency during a flood
+	neighborMedian = 500 * time.Millisecond
 
 	floodBody      = 1 << 10
 	settledSamples = 3
 	drainedWithin  = 60 * time.Second
-	calmWithin     = 5 * time.Minute // Go collects every two minutes at least, and gives back by and by
+	stableLimit    = 5 * time.Minute // an idle Go process collects every two minutes and releases memory gradually
 )
 
-// flooded is one kind of flood: who takes part, and what a node's memory must stay below.
-type flooded struct {
+// floodCase describes the clients and the memory budget of one flood.
+type floodCase struct {
 	what    string
-	budget  int64 // bytes in use beside those of an idle node
-	clients func(*flooding) []*floodClient
-	judge   func(*flooding, []*floodClient) error
-	after   func(context.Context, *flooding) error
+	budget  int64 // live bytes on top of an idle node's
+	clients func(*floodRun) []*floodClient
+	check   func(*floodRun, []*floodClient) error
+	after   func(context.Context, *floodRun) error
 }
 
-func floods() []flooded {
-	const under = 2 * 3 * sessionBytes // kept by the edges of three nodes, and on the way or in hand where it is led
-	return []flooded{
+func floods() []floodCase {
+	const under = 2 * 3 * sessionBytes // three edges keep one copy each, and another is in flight or on the leader
+	return []floodCase{
 		{
 			what:   "publishers that read nothing, to a replicated queue",
 			budget: logCache + under + 6*answerBytes,
-			clients: func(f *flooding) []*floodClient {
+			clients: func(f *floodRun) []*floodClient {
 				return []*floodClient{
 					f.client(0, floodPublisher{queue: "flood"}), f.client(1, floodPublisher{queue: "flood"}),
 					f.client(1, floodPublisher{queue: "flood", confirms: true}), f.client(2, floodPublisher{queue: "flood", confirms: true}),
@@ -61,60 +61,60 @@ func floods() []flooded {
 					f.client(2, floodPublisher{queue: "nowhere", mandatory: true}),
 				}
 			},
-			judge: func(_ *flooding, cs []*floodClient) error { return waits(cs[4:], 0) }, // each is told of all it sends
-			after: func(ctx context.Context, f *flooding) error { return f.settle(ctx, "flood") },
+			check: func(_ *floodRun, cs []*floodClient) error { return waits(cs[4:], 0) }, // all their messages are returned, so backpressure must stop them
+			after: func(ctx context.Context, f *floodRun) error { return f.settle(ctx, "flood") },
 		},
 		{
 			what:   "the same, to a transient queue",
 			budget: logCache + under + floodTransient + 4*answerBytes,
-			clients: func(f *flooding) []*floodClient {
+			clients: func(f *floodRun) []*floodClient {
 				return []*floodClient{
 					f.client(0, floodPublisher{queue: "pool"}), f.client(1, floodPublisher{queue: "pool"}),
 					f.client(1, floodPublisher{queue: "pool", confirms: true}), f.client(2, floodPublisher{queue: "pool", confirms: true}),
 				}
 			},
-			judge: (*flooding).spills,
-			after: func(ctx context.Context, f *flooding) error { return f.drain(ctx, "pool") },
+			check: (*floodRun).spills,
+			after: func(ctx context.Context, f *floodRun) error { return f.drain(ctx, "pool") },
 		},
 		{
-			what:   "publishers to a transient queue whose messages die, and whose dead letters find no room",
+			what:   "publishers to a transient queue whose messages expire, and whose dead-letter queue is full",
 			budget: logCache + under + floodTransient + 2*answerBytes,
-			clients: func(f *flooding) []*floodClient {
+			clients: func(f *floodRun) []*floodClient {
 				return []*floodClient{f.client(0, floodPublisher{queue: "mortal"}), f.client(1, floodPublisher{queue: "mortal", confirms: true})}
 			},
-			judge: (*flooding).spills,
-			after: func(ctx context.Context, f *flooding) error { return f.discard(ctx, "brim", "mortal") },
+			check: (*floodRun).spills,
+			after: func(ctx context.Context, f *floodRun) error { return f.discard(ctx, "brim", "mortal") },
 		},
 		{
-			what:   "publishers to a transient queue whose messages die, and belong into another node's memory",
+			what:   "publishers to a transient queue whose messages expire, with a dead-letter queue on another node",
 			budget: logCache + under + floodTransient*5/4 + 2*answerBytes,
-			clients: func(f *flooding) []*floodClient {
+			clients: func(f *floodRun) []*floodClient {
 				return []*floodClient{f.client(0, floodPublisher{queue: "passing"}), f.client(1, floodPublisher{queue: "passing", confirms: true})}
 			},
-			judge: (*flooding).spills,
-			after: func(ctx context.Context, f *flooding) error { return f.discard(ctx, "passing", "far") },
+			check: (*floodRun).spills,
+			after: func(ctx context.Context, f *floodRun) error { return f.discard(ctx, "passing", "far") },
 		},
 		{
 			what:   "consumers that acknowledge nothing, and some that do not read",
 			budget: logCache + floodTransient + 4*windowBytes, // and unackedBytes for each delivery
-			clients: func(f *flooding) []*floodClient {
+			clients: func(f *floodRun) []*floodClient {
 				return []*floodClient{
 					f.client(0, floodConsumer{queue: "flood", reads: true}), f.client(2, floodConsumer{queue: "flood", reads: true}),
 					f.client(1, floodConsumer{queue: "flood"}), f.client(2, floodConsumer{queue: "flood"}),
 				}
 			},
-			judge: func(_ *flooding, cs []*floodClient) error {
+			check: func(_ *floodRun, cs []*floodClient) error {
 				if cs[0].count.Load()+cs[1].count.Load() == 0 {
 					return errors.New("nothing was delivered")
 				}
 				return nil
 			},
-			after: func(ctx context.Context, f *flooding) error { return f.allBack(ctx, "flood") },
+			after: func(ctx context.Context, f *floodRun) error { return f.awaitRequeued(ctx, "flood") },
 		},
 	}
 }
 
-// waits checks that publishers got rid of no more than so much, beside what sockets take.
+// waits checks that the publishers sent no more than the given bytes plus their socket buffers.
 func waits(cs []*floodClient, most int64) error {
 	var sent int64
 	for _, c := range cs {
@@ -128,7 +128,7 @@ func waits(cs []*floodClient, most int64) error {
 }
 
 // spills checks that the flood went to disk and not into memory.
-func (f *flooding) spills([]*floodClient) error {
+func (f *floodRun) spills([]*floodClient) error {
 	for _, n := range f.w.Nodes {
 		if files, err := os.ReadDir(filepath.Join(n.Dir, "transient")); err != nil || len(files) > 0 {
 			return err
@@ -137,21 +137,20 @@ func (f *flooding) spills([]*floodClient) error {
 	return errors.New("no node has spilled transient messages to disk")
 }
 
-// flooding is one run of the proof.
-type flooding struct {
+// floodRun is one run of the proof.
+type floodRun struct {
 	r      *run
 	w      *cluster.Warren
-	idle   []int64 // memory of each node before
-	bounds []int64 // of each node; none falls, for the runtime gives back only by and by
+	idle   []int64 // baseline RSS of each node
+	bounds []int64 // RSS limit of each node; it never falls, because the runtime releases memory slowly
 
 	backlog int // messages in the replicated queue
 }
 
-// flood lets clients push as hard as they can and take nothing back, and holds the
-// memory of each node against its budgets.
+// flood runs clients that never read or never acknowledge, and checks each node's memory against its budgets.
 func flood(ctx context.Context, r *run) error {
 	return withCluster(ctx, r, cluster.Options{Args: []string{"--transient-bytes", strconv.Itoa(floodTransient)}}, func(w *cluster.Warren) error {
-		f := &flooding{r: r, w: w}
+		f := &floodRun{r: r, w: w}
 		if err := f.prepare(ctx); err != nil {
 			return err
 		}
@@ -161,13 +160,12 @@ func flood(ctx context.Context, r *run) error {
 				errs = append(errs, fmt.Errorf("%s: %w", kind.what, err))
 			}
 		}
-		return errors.Join(append(errs, f.calm(ctx), limited(ctx, wholeLimit, w.AwaitWhole))...)
+		return errors.Join(append(errs, f.awaitStable(ctx), limited(ctx, healthyLimit, w.AwaitWhole))...)
 	})
 }
 
-// prepare declares the queues and weighs the idle nodes. Nobody but its first node
-// has the transient ones, but for one that its second has.
-func (f *flooding) prepare(ctx context.Context) error {
+// prepare declares the queues and measures the idle nodes. All transient queues are on the first node, except "far".
+func (f *floodRun) prepare(ctx context.Context) error {
 	dies := func(key string) amqp.Table {
 		return amqp.Table{"x-message-ttl": 10, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": key}
 	}
@@ -177,7 +175,7 @@ func (f *flooding) prepare(ctx context.Context) error {
 		durable bool
 		args    amqp.Table
 	}{
-		{0, "flood", true, nil}, {0, "neighbour", true, nil}, {0, "pool", false, nil},
+		{0, "flood", true, nil}, {0, "neighbor", true, nil}, {0, "pool", false, nil},
 		{0, "brim", false, amqp.Table{"x-max-length": 0, "x-overflow": "reject-publish"}}, {0, "mortal", false, dies("brim")},
 		{1, "far", false, nil}, {0, "passing", false, dies("far")},
 	} {
@@ -194,26 +192,26 @@ func (f *flooding) prepare(ctx context.Context) error {
 	return err
 }
 
-func (f *flooding) client(node int, act floodAct) *floodClient {
+func (f *floodRun) client(node int, act floodAct) *floodClient {
 	return &floodClient{addr: f.w.Nodes[node].AMQP, act: act}
 }
 
 // span is how long each flood lasts.
-func (f *flooding) span() time.Duration {
+func (f *floodRun) span() time.Duration {
 	if f.r.short {
 		return 2500 * time.Millisecond
 	}
 	return 20 * time.Second
 }
 
-// one runs one flood beside a neighbour.
-func (f *flooding) one(ctx context.Context, kind flooded) error {
+// one runs a flood while a well-behaved publisher measures its latency.
+func (f *floodRun) one(ctx context.Context, kind floodCase) error {
 	clients := kind.clients(f)
 	parts := make([]func(context.Context) error, 0, len(clients)+1)
 	for _, c := range clients {
 		parts = append(parts, c.run)
 	}
-	beside := &neighbour{addr: f.w.Nodes[1].AMQP, queue: "neighbour"}
+	beside := &neighbor{addr: f.w.Nodes[1].AMQP, queue: "neighbor"}
 	rushing := inBackground(ctx, append(parts, beside.run)...)
 	defer rushing.stop()
 	peaks := watchPeaks(ctx, f.w, sampleEvery, rss)
@@ -221,7 +219,7 @@ func (f *flooding) one(ctx context.Context, kind flooded) error {
 	if err := wait.Sleep(ctx, f.span()); err != nil {
 		return err
 	}
-	judged := kind.judge(f, clients)
+	checkErr := kind.check(f, clients)
 	rushing.stop()
 	during := peaks.highest()
 	var errs []error
@@ -250,24 +248,24 @@ func (f *flooding) one(ctx context.Context, kind flooded) error {
 			errs = append(errs, fmt.Errorf("%s used %d MB, its bound is %d", n.Name, after[i]>>20, f.bounds[i]>>20))
 		}
 	}
-	f.r.printf("    a neighbour's confirms: %s", beside)
-	errs = append(errs, judged, beside.verdict())
+	f.r.printf("    a neighbor's confirms: %s", beside)
+	errs = append(errs, checkErr, beside.verdict())
 	for _, c := range clients {
 		errs = append(errs, c.err)
 	}
 	return errors.Join(errs...)
 }
 
-// drain takes everything out of a queue: what waited for room comes after.
-func (f *flooding) drain(ctx context.Context, queue string) error {
+// drain consumes a queue until it is empty, including the messages of publishers that were blocked.
+func (f *floodRun) drain(ctx context.Context, queue string) error {
 	c := f.client(1, floodConsumer{queue: queue, reads: true, noAck: true})
 	draining := inBackground(ctx, c.run)
 	defer draining.stop()
 	return f.await(ctx, queue, func(n int) bool { return n == 0 && c.count.Load() > 0 })
 }
 
-// discard deletes queues. Dead letters for them have no target any more.
-func (f *flooding) discard(ctx context.Context, queues ...string) error {
+// discard deletes queues, so that pending dead-lettered messages lose their target.
+func (f *floodRun) discard(ctx context.Context, queues ...string) error {
 	return onChannel(ctx, f.w.Nodes[0].AMQP, func(ch *amqp.Channel) error {
 		for _, q := range queues {
 			if _, err := ch.QueueDelete(q, false, false, false); err != nil {
@@ -279,7 +277,7 @@ func (f *flooding) discard(ctx context.Context, queues ...string) error {
 }
 
 // settle waits until no more messages come into a queue, and notes how many it has.
-func (f *flooding) settle(ctx context.Context, queue string) error {
+func (f *floodRun) settle(ctx context.Context, queue string) error {
 	same := 0
 	return f.await(ctx, queue, func(n int) bool {
 		if same++; n != f.backlog {
@@ -289,8 +287,8 @@ func (f *flooding) settle(ctx context.Context, queue string) error {
 	})
 }
 
-// allBack waits until what consumers held that have gone is in its queue again.
-func (f *flooding) allBack(ctx context.Context, queue string) error {
+// awaitRequeued waits until the messages of the disconnected consumers are requeued, and then purges the queue.
+func (f *floodRun) awaitRequeued(ctx context.Context, queue string) error {
 	begin := time.Now()
 	if err := f.await(ctx, queue, func(n int) bool { return n >= f.backlog }); err != nil {
 		return err
@@ -304,8 +302,8 @@ func (f *flooding) allBack(ctx context.Context, queue string) error {
 	})
 }
 
-// await asks for the number of ready messages until it is right.
-func (f *flooding) await(ctx context.Context, queue string, right func(int) bool) error {
+// await polls the number of ready messages until the condition holds.
+func (f *floodRun) await(ctx context.Context, queue string, right func(int) bool) error {
 	return wait.Poll(ctx, sampleEvery, func() error {
 		n, err := ready(ctx, f.w.Nodes[0], queue)
 		if err != nil || right(n) {
@@ -315,13 +313,13 @@ func (f *flooding) await(ctx context.Context, queue string, right func(int) bool
 	})
 }
 
-// calm waits until the nodes have given back what the floods took. In the short
-// form that takes too long: the runtime collects an idle process once in two minutes.
-func (f *flooding) calm(ctx context.Context) error {
+// awaitStable waits until the nodes have released the memory of the floods. The short form skips this, because an idle Go
+// process collects only every two minutes.
+func (f *floodRun) awaitStable(ctx context.Context) error {
 	if f.r.short {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, calmWithin)
+	ctx, cancel := context.WithTimeout(ctx, stableLimit)
 	defer cancel()
 	begin := time.Now()
 	return wait.Poll(ctx, time.Second, func() error {

@@ -15,22 +15,22 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// floodAct is what a client of a flood does once its channel 1 is open, until its
-// socket is closed because ctx has ended.
+// floodAct is the behavior of a flood client. It starts with channel 1 open, and runs until ctx ends and closes the
+// socket.
 type floodAct interface {
 	act(context.Context, *floodClient, *raw) error
 }
 
-// floodClient is a client without manners.
+// floodClient is a misbehaving client.
 type floodClient struct {
 	addr  string
 	act   floodAct
 	bytes atomic.Int64 // sent
 	count atomic.Int64 // messages sent, or deliveries read
-	err   error        // once run has ended: why it did before it was told to
+	err   error        // set if run returned before it was canceled
 }
 
-// run does what the client is for until ctx ends.
+// run connects and runs the client's behavior until ctx ends.
 func (c *floodClient) run(ctx context.Context) error {
 	conn, err := rawDial(ctx, c.addr)
 	if err == nil {
@@ -53,7 +53,7 @@ type floodPublisher struct {
 	confirms, mandatory bool
 }
 
-// floodChunk is how many messages it writes at once.
+// floodChunk is the number of messages per write.
 const floodChunk = 64
 
 func (p floodPublisher) act(_ context.Context, c *floodClient, conn *raw) error {
@@ -107,9 +107,9 @@ func (k floodConsumer) act(ctx context.Context, c *floodClient, conn *raw) error
 	}
 }
 
-// neighbour publishes to a queue of its own, one message after the other, and
+// neighbor publishes to a queue of its own, one message after the other, and
 // measures how long each confirm takes.
-type neighbour struct {
+type neighbor struct {
 	addr, queue string
 
 	mu   sync.Mutex
@@ -117,13 +117,13 @@ type neighbour struct {
 	err  error
 }
 
-func (b *neighbour) run(ctx context.Context) error {
+func (b *neighbor) run(ctx context.Context) error {
 	b.ended(ctx, b.publish(ctx))
 	return nil
 }
 
 // ended records why the traffic ended, unless it was stopped.
-func (b *neighbour) ended(ctx context.Context, err error) {
+func (b *neighbor) ended(ctx context.Context, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if ctx.Err() == nil {
@@ -131,13 +131,13 @@ func (b *neighbour) ended(ctx context.Context, err error) {
 	}
 }
 
-func (b *neighbour) record(took time.Duration) {
+func (b *neighbor) record(took time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.took = append(b.took, took)
 }
 
-func (b *neighbour) publish(ctx context.Context) error {
+func (b *neighbor) publish(ctx context.Context) error {
 	c, ch, err := openChannel(ctx, b.addr, time.Second)
 	if err != nil {
 		return err
@@ -153,7 +153,7 @@ func (b *neighbour) publish(ctx context.Context) error {
 			return fmt.Errorf("publish: %w", err)
 		}
 		ok, err := d.WaitContext(ctx)
-		if err != nil && time.Since(begin) < neighbourWorst {
+		if err != nil && time.Since(begin) < neighborWorst {
 			return err // the flood is over
 		}
 		b.record(time.Since(begin))
@@ -163,8 +163,8 @@ func (b *neighbour) publish(ctx context.Context) error {
 	}
 }
 
-// figures are how many confirms there were, and how long they took.
-func (b *neighbour) figures() (n int, median, worst time.Duration) {
+// latencies returns the number of confirms and their latencies.
+func (b *neighbor) latencies() (n int, median, worst time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if n = len(b.took); n == 0 {
@@ -174,18 +174,18 @@ func (b *neighbour) figures() (n int, median, worst time.Duration) {
 	return n, sorted[n/2], sorted[n-1]
 }
 
-func (b *neighbour) String() string {
-	n, median, worst := b.figures()
+func (b *neighbor) String() string {
+	n, median, worst := b.latencies()
 	return fmt.Sprintf("%d, median %.1f ms, worst %.0f ms", n, median.Seconds()*1e3, worst.Seconds()*1e3)
 }
 
-func (b *neighbour) verdict() error {
-	n, median, worst := b.figures()
+func (b *neighbor) verdict() error {
+	n, median, worst := b.latencies()
 	switch {
 	case b.err != nil:
-		return fmt.Errorf("a neighbour: %w", b.err)
-	case n == 0, median > neighbourMedian, worst > neighbourWorst:
-		return fmt.Errorf("a neighbour waits: %s", b)
+		return fmt.Errorf("a neighbor: %w", b.err)
+	case n == 0, median > neighborMedian, worst > neighborWorst:
+		return fmt.Errorf("a neighbor waits: %s", b)
 	default:
 		return nil
 	}

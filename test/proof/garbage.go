@@ -17,19 +17,19 @@ const (
 	garbageShort  = 5 * time.Second
 	attackers     = 6
 	innocentRate  = 200
-	innocentPause = 5 * time.Second // longest time without a confirm beside the attackers
+	innocentPause = 5 * time.Second // longest gap between confirms for the well-behaved clients
 	silentCount   = 100
-	silentLimit   = 15 * time.Second // the handshake's 10 s, and some
+	silentLimit   = 15 * time.Second // the handshake timeout of 10 s plus a margin
 	sampleEvery   = 250 * time.Millisecond
 
-	// Memory is flat when the last third of the attack stays below the first
-	// third and this much: what the runtime gives back late.
+	// memorySlack is the allowed growth from the first to the last third of the run, because the runtime releases
+	// memory late.
 	memorySlack = 48 << 20
 	memoryLimit = 400 << 20
 )
 
-// garbage attacks one node with bytes of every kind, beside clients that must
-// not notice, and then checks each refusal's code.
+// garbage sends malformed input to one node, which must not affect other clients. It then checks the reply code for
+// each kind of invalid frame.
 func garbage(ctx context.Context, r *run) error {
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
 		node := w.Nodes[0]
@@ -126,7 +126,7 @@ func sampleMemory(ctx context.Context, node *cluster.Node, span time.Duration) (
 	}
 }
 
-// unharmed: the clients beside the attackers noticed nothing.
+// unharmed checks that the well-behaved clients were not affected.
 func unharmed(ctx context.Context, r *run, w *cluster.Warren, ledger *traffic.Ledger, before traffic.Count) error {
 	gap := ledger.LongestGap()
 	if err := ledger.MoreConfirmed(ctx, innocentRate); err != nil {
@@ -145,5 +145,5 @@ func unharmed(ctx context.Context, r *run, w *cluster.Warren, ledger *traffic.Le
 	if gap > innocentPause {
 		return fmt.Errorf("other clients waited %.1f s", gap.Seconds())
 	}
-	return errors.Join(sentAway(before, c), ledger.Settled(), limited(ctx, wholeLimit, w.AwaitWhole))
+	return errors.Join(checkConnected(before, c), ledger.Settled(), limited(ctx, healthyLimit, w.AwaitWhole))
 }

@@ -15,15 +15,15 @@ const (
 	idleTime     = 20 * time.Second
 )
 
-// idle measures a fresh cluster that nobody uses.
+// idle measures a new cluster without clients.
 func idle(ctx context.Context, r *run) error {
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
 		return measureIdle(ctx, r, w, idleTime, idleCPULimit, idleRSSLimit)
 	})
 }
 
-// measureIdle measures each node for a while: per cent of a core, and bytes. It begins when nothing
-// is left to do of what was before, a start perhaps.
+// measureIdle waits for the cluster to converge, and then checks each node's CPU use (percent of a core) and RSS
+// (bytes).
 func measureIdle(ctx context.Context, r *run, w *cluster.Warren, while time.Duration, cpuLimit float64, rssLimit int64) error {
 	if err := limited(ctx, elasticSettle, w.AwaitSettled); err != nil {
 		return err

@@ -23,19 +23,19 @@ const (
 	firstLimit  = time.Second // for a page that has to sort the list
 	pageLimit   = 200 * time.Millisecond
 	scrapeLimit = 100 * time.Millisecond
-	besides     = 5  // times as long, in the short form: others use the machine, too
+	busyFactor  = 5  // factor on the limits in the short form, which may run on a busy machine
 	listAsks    = 20 // the two slowest do not count, because the cached order can expire
 )
 
-// lists asks for what operators' pages and Prometheus ask for again and again, where there are very many queues: when
-// each tenth has a message, and right after all others have got one. -n gives hundreds of thousands.
+// lists times the requests of the management UI and Prometheus with many queues. It runs once when every tenth queue
+// has a message, and again right after the others get one. -n counts 100,000 queues.
 func lists(ctx context.Context, r *run) error {
 	count, patience := listed, time.Duration(1)
 	switch {
 	case r.times > 0:
 		count = r.times * 100_000
 	case r.short:
-		count, patience = listedShort, besides
+		count, patience = listedShort, busyFactor
 	}
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
 		var some, others fleet
@@ -53,7 +53,7 @@ func lists(ctx context.Context, r *run) error {
 		r.printf("%d queues are imported in %.1f s", count, time.Since(begin).Seconds())
 		var slow error
 		for round, part := range []*fleet{&some, &others} {
-			oldest := len(part.names) / 2 // of all so far; before it by name are the youngest
+			oldest := len(part.names) / 2 // this queue gets the oldest timestamp so far, and the queues just before it get the newest
 			if err := part.publish(ctx, w.Addrs(), func(i int) amqp.Publishing {
 				age := (round+1)*count - (len(part.names)+i-oldest)%len(part.names)
 				return amqp.Publishing{Timestamp: begin.Add(-time.Duration(age) * time.Second), Body: []byte("m")}
@@ -75,11 +75,11 @@ type listing struct {
 	urls  []string
 	first time.Duration // the limit of the first request
 	limit time.Duration // of later ones
-	has   string        // an expression that its answer matches
-	pause time.Duration // between two requests; if there is one, the answer goes by samples, and the last alone has to match
+	has   string        // regular expression that the response must match
+	pause time.Duration // interval between requests; if set, the result depends on samples and only the last response must match
 }
 
-// listings are those of so many queues, of which one has the oldest timestamp.
+// listings returns the requests for count queues. oldest names the queue with the oldest timestamp.
 func listings(w *cluster.Warren, count int, oldest string) []listing {
 	api := func(what, path, has string) listing {
 		l := listing{what: what, first: firstLimit, limit: pageLimit, has: has}
@@ -106,7 +106,7 @@ func listings(w *cluster.Warren, count int, oldest string) []listing {
 		page("the oldest messages", 1, "&sort=oldest_ready_at"),
 		page("the most messages on disk", 1, "&sort=messages_persistent&sort_reverse=true"),
 		page("the shortest queues on disk", count/200, "&sort=message_bytes_persistent"),
-		page("who is idle for long", 1, "&sort=idle_since"),
+		page("the longest idle queues", 1, "&sort=idle_since"),
 		page("those that a policy limits", 1, "&sort=effective_policy_definition.max-length"),
 		page("those with a delivery limit", 1, "&sort=delivery_limit"),
 		page("those with an owner", 1, "&sort=owner_pid_details.name"),
@@ -117,7 +117,7 @@ func listings(w *cluster.Warren, count int, oldest string) []listing {
 	}
 }
 
-// try says how long it takes, and fails if that is too long.
+// try prints the latencies and checks their limits.
 func (l listing) try(ctx context.Context, r *run, patience time.Duration) error {
 	first, again, err := l.timed(ctx)
 	if err != nil {
@@ -131,25 +131,25 @@ func (l listing) try(ctx context.Context, r *run, patience time.Duration) error 
 	return nil
 }
 
-// define makes queues.
+// define creates queues by importing definitions.
 func define(ctx context.Context, n *cluster.Node, names []string) error {
 	type object = map[string]any
 	queues := make([]object, len(names))
 	for i, name := range names {
 		queues[i] = object{"name": name, "vhost": "/", "durable": true, "auto_delete": false, "arguments": object{}}
 	}
-	_, err := asked(ctx, http.MethodPost, "http://guest:guest@"+n.HTTP+"/api/definitions", object{"queues": queues})
+	_, err := httpRequest(ctx, http.MethodPost, "http://guest:guest@"+n.HTTP+"/api/definitions", object{"queues": queues})
 	return err
 }
 
-// timed is how long the first answer takes, for which a node may have to make an order, in the median of the nodes; and
-// how long those of one node take after that, but for the slowest ones.
+// timed returns two latencies. first is the median of the nodes' first responses, which may have to build a sort index.
+// again is the third slowest of the repeated requests to one node.
 func (l listing) timed(ctx context.Context) (first, again time.Duration, err error) {
 	var times []time.Duration
 	has, urls := regexp.MustCompile(l.has), slices.Concat(l.urls, slices.Repeat(l.urls[:1], listAsks))
 	for i, url := range urls {
 		begin := time.Now()
-		answer, err := asked(ctx, http.MethodGet, url, nil)
+		answer, err := httpRequest(ctx, http.MethodGet, url, nil)
 		if err != nil {
 			return 0, 0, err
 		}
@@ -165,8 +165,8 @@ func (l listing) timed(ctx context.Context) (first, again time.Duration, err err
 	return firsts[len(firsts)/2], others[len(others)-3], nil
 }
 
-// asked sends a request, and reads the answer to its end.
-func asked(ctx context.Context, method, url string, body any) ([]byte, error) {
+// httpRequest sends a request and returns the response body.
+func httpRequest(ctx context.Context, method, url string, body any) ([]byte, error) {
 	text, err := json.Marshal(body)
 	if err != nil {
 		return nil, err

@@ -1,6 +1,5 @@
-// Command proof runs one named demonstration of what Warren promises, against
-// real processes, prints its figures and, last, "proof <name>: ok" or
-// "proof <name>: FAIL <why>" with that exit code. Without a name it lists them.
+// Command proof runs a long end-to-end test on real processes and prints its measurements. The last line is "proof
+// <name>: ok" or "proof <name>: FAIL <reason>", and the exit code matches. Without a name, it lists the proofs.
 package main
 
 import (
@@ -16,28 +15,26 @@ import (
 	"time"
 )
 
-// proof is one demonstration.
 type proof struct {
 	name  string
 	what  string
-	limit time.Duration // of a whole run, for the times asked for by default
+	limit time.Duration // timeout at the default size
 	run   func(context.Context, *run) error
 }
 
-// proofs is all demonstrations, in the order of the list.
 func proofs() []proof {
 	return []proof{
 		{"tutorial", "every shape of the pika tutorials, old and new call style, through any of three nodes", 10 * time.Minute, tutorial},
 		{"failover", "1,000 confirmed msg/s while each node in turn is killed and stopped: nothing lost, doubled or out of order", 30 * time.Minute, failover},
 		{"restart", "kill -9 of all three under load, started again in each of six orders: every start is clean, every confirmed message is there", 15 * time.Minute, restart},
-		{"minority", "one node left: nothing is confirmed, metadata writes fail clearly, all goes on when the others return", 5 * time.Minute, minority},
+		{"minority", "one node left: nothing is confirmed, metadata writes fail clearly, traffic resumes when the others return", 5 * time.Minute, minority},
 		{"dedup", "1,000,000 publishes with random resends, while the queue's leader is killed every 5 s: each ID is stored once", 15 * time.Minute, dedup},
 		{"transfers", "100,000 transactions over three queues, while their leaders are killed every 5 s: no half commit", 20 * time.Minute, transfers},
 		{"groups", "10,000 keys over 50 changing consumers, while the queue's leader is killed every 5 s: each key stays in order", 15 * time.Minute, messageGroups},
-		{"bench", "throughput, confirm latency and CPU a message, beside RabbitMQ in the same run", 15 * time.Minute, benchmark},
-		{"expiry", "messages expire within a second of their time, wherever they are in a long queue", 5 * time.Minute, expiry},
+		{"bench", "throughput, confirm latency and CPU per message, beside RabbitMQ in the same run", 15 * time.Minute, benchmark},
+		{"expiry", "messages expire within per second of their time, wherever they are in a long queue", 5 * time.Minute, expiry},
 		{"idle", "an idle cluster: CPU and memory of each node", 3 * time.Minute, idle},
-		{"queues", "20,000 replicated queues: declares a second, a killed node, a cold start, idle CPU and memory (-n: twenty thousands)", 15 * time.Minute, queues},
+		{"queues", "20,000 replicated queues: declares per second, a killed node, a cold start, idle CPU and memory (-n: twenty thousands)", 15 * time.Minute, queues},
 		{"lists", "the first page of 100,000 queues in 1 s, later ones in 200 ms, a scrape in 100 ms (-n: hundreds of thousands)", 15 * time.Minute, lists},
 		{"backlog", "10,000,000 messages in one queue, then drained in order: memory, disk, drain rate, start (-n: millions)", 2 * time.Hour, backlog},
 		{"spill", "10 GB in one non-durable queue, then drained in order: memory, disk, round trips on the same node (-n: GB)", time.Hour, spill},
@@ -49,22 +46,22 @@ func proofs() []proof {
 		{"diskfull", "a node's disk runs short, then full, then all run short: leaders move, nothing is lost, publishers wait, all recovers", 10 * time.Minute, diskfull},
 		{"declare", "1,000,000 queues declared and deleted: memory, disk and open files stay (-n: hundreds of thousands)", 2 * time.Hour, churnDefinitions},
 		{"garbage", "random bytes, mutated frames and wrong fields against a live node", 5 * time.Minute, garbage},
-		{"connections", "10,000 idle clients with and without TLS: memory for each, all back at once; 1,000 strangers that never log in", 10 * time.Minute, connections},
-		{"flood", "publishers and consumers that take nothing back: each node's memory stays within its budgets", 15 * time.Minute, flood},
+		{"connections", "10,000 idle clients with and without TLS: memory for each, all back at once; 1,000 clients that never log in", 10 * time.Minute, connections},
+		{"flood", "publishers and consumers that never read or acknowledge: each node's memory stays within its budgets", 15 * time.Minute, flood},
 		{"elastic", "3 to 5 to 3 nodes, a replaced disk and rolling restarts under 2,000 confirmed msg/s: nothing lost, no gap above 2 s", 30 * time.Minute, elastic},
 		{"stranger", "a wrong secret, a node of another cluster, a second node of one name: refused, with a line on both sides", 5 * time.Minute, stranger},
 	}
 }
 
-// run is what a proof is told and where it prints.
+// run holds the options and the output of a proof.
 type run struct {
 	short bool // as in make test-full
-	times int  // repetitions; 0: the proof's own
-	keep  bool // leave folders of failed clusters
+	times int  // the -n flag; 0 selects the default
+	keep  bool // keep the directories of failed clusters
 	out   io.Writer
 }
 
-// printf prints one line of figures.
+// printf prints one line of results.
 func (r *run) printf(format string, args ...any) { fmt.Fprintf(r.out, format+"\n", args...) }
 
 // size returns the amount of work in the full or the short form. If -n is set, it returns that many units.
@@ -89,7 +86,7 @@ func main() {
 	}
 }
 
-// errFailed is a proof that failed and has said so.
+// errFailed means that the failure has already been printed.
 var errFailed = errors.New("proof failed")
 
 func command(ctx context.Context, args []string, out io.Writer) error {

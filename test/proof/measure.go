@@ -50,14 +50,14 @@ func watchPeaks(ctx context.Context, c *cluster.Warren, period time.Duration, me
 	return w
 }
 
-// highest is the most memory that each node used so far.
+// highest returns each node's peak so far.
 func (w *watcher) highest() []int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.peaks)
 }
 
-// stop ends the sampling; an error is of a node that ended.
+// stop ends the sampling. It returns an error if a sample failed, for example because a node exited.
 func (w *watcher) stop() error {
 	w.background.stop()
 	return w.err

@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	silence       = 8 * time.Second // how long nothing may be confirmed
-	refusalLimit  = 5 * time.Second // of a metadata write without a majority
+	silence       = 8 * time.Second // how long to check that no confirm arrives
+	refusalLimit  = 5 * time.Second // time limit for failing a metadata write without a majority
 	recoveryLimit = 15 * time.Second
 )
 
-// minority leaves one node of three: it must confirm nothing, refuse metadata
-// writes clearly, keep its consumers, and go on by itself when the others are back.
+// minority kills two of three nodes. The survivor must confirm nothing, fail metadata writes with a clear error, keep
+// its consumers, and resume when the others return.
 func minority(ctx context.Context, r *run) error {
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
 		last := w.Nodes[0]
@@ -53,12 +53,12 @@ type minorityRun struct {
 	queues []string
 }
 
-// alone is the time with one node.
+// alone kills the other nodes and checks the survivor.
 func (m *minorityRun) alone(ctx context.Context) error {
 	if err := m.ledger.MoreConfirmed(ctx, 200); err != nil {
 		return err
 	}
-	idle, err := traffic.Dial(ctx, m.last.AMQP) // a connection with nothing to do
+	idle, err := traffic.Dial(ctx, m.last.AMQP)
 	if err != nil {
 		return err
 	}
@@ -95,13 +95,13 @@ func (m *minorityRun) alone(ctx context.Context) error {
 		return fmt.Errorf("a connection to the last node was closed: %w", e)
 	default:
 	}
-	return sentAway(before, after)
+	return checkConnected(before, after)
 }
 
-// sentAway says whether a client of the last node lost its connection.
-func sentAway(before, after traffic.Count) error {
+// checkConnected returns an error if a client was disconnected or canceled between two counts.
+func checkConnected(before, after traffic.Count) error {
 	if after.Cancelled > before.Cancelled || after.Unknown > before.Unknown || after.Connected > before.Connected {
-		return fmt.Errorf("clients of the last node were sent away: %d consumers cancelled, %d connected anew, %d publishes cut off",
+		return fmt.Errorf("clients of the last node were disconnected: %d consumers cancelled, %d reconnected, %d publishes cut off",
 			after.Cancelled-before.Cancelled, after.Connected-before.Connected, after.Unknown-before.Unknown)
 	}
 	return nil
@@ -164,7 +164,7 @@ func (m *minorityRun) refused(ctx context.Context, name string, write func(*amqp
 	})
 }
 
-// together brings the others back: all goes on, on the same connections.
+// together restarts the other nodes. Traffic must resume on the same connections.
 func (m *minorityRun) together(ctx context.Context) error {
 	before := m.ledger.Count()
 	begin := time.Now()
@@ -187,9 +187,9 @@ func (m *minorityRun) together(ctx context.Context) error {
 		return errors.Join(fmt.Errorf("after the others returned: %w", err), m.ledger.Broken())
 	}
 	c := m.ledger.Count()
-	if err := sentAway(before, c); err != nil {
+	if err := checkConnected(before, c); err != nil {
 		return err
 	}
 	m.printf("sent %d, confirmed %d, delivered %d, missing %d, again with the flag %d", c.Sent, c.Confirmed, c.Delivered, c.Missing, c.Redelivered)
-	return errors.Join(m.ledger.Settled(), limited(ctx, wholeLimit, m.w.AwaitWhole))
+	return errors.Join(m.ledger.Settled(), limited(ctx, healthyLimit, m.w.AwaitWhole))
 }

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	attackLimit  = time.Second // of one attacking connection
+	attackLimit  = time.Second // lifetime of one connection
 	attackLinger = 20 * time.Millisecond
 )
 
@@ -33,7 +33,7 @@ func (a *attacker) run(ctx context.Context) error {
 	return nil
 }
 
-// once sends a stream, takes what comes back for a moment, and hangs up.
+// once sends the bytes, reads responses briefly, and disconnects.
 func (a *attacker) once(ctx context.Context, stream []byte) {
 	c, err := rawDial(ctx, a.addr)
 	if err != nil {
@@ -58,14 +58,14 @@ func (a *attacker) once(ctx context.Context, stream []byte) {
 	a.done++
 	select {
 	case <-read:
-	case <-time.After(attackLinger): // the connection that is only half told is cut
+	case <-time.After(attackLinger): // the broker may be waiting for the rest of a frame
 	case <-ctx.Done():
 	}
 	c.Close()
 	<-read
 }
 
-// stream is what one connection sends.
+// stream returns the bytes for one connection.
 func (a *attacker) stream() []byte {
 	switch a.rng.IntN(8) {
 	case 0:
@@ -86,7 +86,7 @@ func (a *attacker) noise(n int) []byte {
 	for i := range b {
 		b[i] = byte(a.rng.Uint32())
 	}
-	if n >= 7 && a.rng.IntN(2) == 0 { // that looks like a frame
+	if n >= 7 && a.rng.IntN(2) == 0 { // make it resemble a frame
 		copy(b, []byte{byte(1 + a.rng.IntN(3)), 0, byte(a.rng.IntN(2)), 0, 0, byte(a.rng.IntN(64)), byte(a.rng.Uint32())})
 	}
 	return b
@@ -100,10 +100,10 @@ func (a *attacker) flip(b []byte, n int) []byte {
 	return b
 }
 
-// session is a login and frames that were once a sensible session: cut,
-// doubled, swapped, sent on other channels, or changed in some bytes.
+// session returns a login followed by a mutated session. Frames are cut, duplicated, swapped, moved to other channels,
+// or changed in some bytes.
 func (a *attacker) session() []byte {
-	frames := a.sensible()
+	frames := a.validSession()
 	for range 1 + a.rng.IntN(6) {
 		i, j := a.rng.IntN(len(frames)), a.rng.IntN(len(frames))
 		switch a.rng.IntN(6) {
@@ -125,7 +125,7 @@ func (a *attacker) session() []byte {
 				frames[i][2] = byte(a.rng.IntN(4)) // the channel
 			}
 		case 5:
-			if !declares(frames[i]) { // else every byte that changes makes a queue to keep
+			if !declares(frames[i]) { // each mutated name would leave a new queue behind
 				frames[i] = a.flip(frames[i], 1+a.rng.IntN(3))
 			}
 		}
@@ -133,7 +133,7 @@ func (a *attacker) session() []byte {
 	return append(hello(), slices.Concat(frames...)...)
 }
 
-// declares recognises a frame that makes something.
+// declares reports whether a frame is a declare method.
 func declares(frame []byte) bool {
 	if len(frame) < 11 {
 		return false
@@ -142,8 +142,8 @@ func declares(frame []byte) bool {
 	return key == wire.KeyQueueDeclare || key == wire.KeyExchangeDeclare
 }
 
-// sensible is a session on one exclusive queue.
-func (a *attacker) sensible() [][]byte {
+// validSession returns the frames of a valid session on one exclusive queue.
+func (a *attacker) validSession() [][]byte {
 	var frames [][]byte
 	add := func(b ...[]byte) { frames = append(frames, b...) }
 	m := func(m wire.Method) []byte { return methods(1, m) }
@@ -168,8 +168,7 @@ func (a *attacker) sensible() [][]byte {
 	return frames
 }
 
-// silentSockets opens connections that say nothing, and waits until the
-// broker has closed each of them.
+// silentSockets opens connections that send nothing, and waits until the broker has closed them.
 func silentSockets(ctx context.Context, addr string, n int, limit time.Duration) error {
 	var socks []*raw
 	defer func() {

@@ -19,22 +19,22 @@ const (
 	ackEvery      = 250 // messages
 )
 
-// markBlock is how many messages a new leader may flag as redelivered at most
-// though nobody has seen them: its predecessor did not live to say how far it was.
+// markBlock is how many undelivered messages a new leader may flag as redelivered, because it does not know exactly how
+// far its predecessor got.
 const markBlock = 4096
 
-// pump publishes and takes numbered messages of one queue, many of them: all is
-// confirmed, and comes in order, once, and as it was published.
+// pump publishes and consumes many numbered messages on one queue. Each must be confirmed and arrive once, in order and
+// intact.
 type pump struct {
 	queue    string
 	size     int // bytes of a body, at least 8
-	window   int // messages without a confirm; and the prefetch
+	window   int // limit of unconfirmed messages, and the prefetch count
 	next     uint64
 	expected uint64
-	deaths   int        // of leaders
-	changes  func() int // of leaders that live, on a machine that is too busy; nil: none are expected
+	deaths   int        // number of leaders that were killed
+	changes  func() int // counts leader changes caused by an overloaded machine; nil expects none
 	flagged  int
-	// ahead has a token for each message that is published and not acknowledged, and so bounds them. Nil: nothing does.
+	// ahead, if set, is a semaphore that bounds the messages that are published but not yet acknowledged.
 	ahead chan struct{}
 }
 
@@ -126,7 +126,7 @@ func (p *pump) drain(ctx context.Context, n *cluster.Node, count int) error {
 			return fmt.Errorf("after %d of %d messages: %w", i, count, ctx.Err())
 		}
 	}
-	return ch.Close() // answered after the acknowledgements are taken
+	return ch.Close() // close-ok shows that the broker has read the acknowledgements
 }
 
 // get takes the next message by basic.get, and does not acknowledge it.
@@ -157,15 +157,15 @@ func (p *pump) take(d amqp.Delivery) error {
 	if got := binary.BigEndian.Uint64(d.Body); got != p.expected {
 		return fmt.Errorf("message %d instead of %d", got, p.expected)
 	}
-	if !bytes.Equal(d.Body[8:], d.Body[:p.size-8]) { // each byte is the one 8 before it
+	if !bytes.Equal(d.Body[8:], d.Body[:p.size-8]) { // the body repeats every 8 bytes
 		return fmt.Errorf("message %d is not as it was published", p.expected)
 	}
 	p.expected++
 	return nil
 }
 
-// stamp fills a body with its message's number, over and over: so a part of another message shows
-// like a flipped bit does, and neither making nor checking it costs more than a copy.
+// stamp fills a body with copies of the message's number. That reveals both flipped bits and parts of other messages,
+// and costs no more than a copy.
 func stamp(body []byte, number uint64) {
 	binary.BigEndian.PutUint64(body, number)
 	for done := 8; done < len(body); done *= 2 {

@@ -20,7 +20,7 @@ import (
 const (
 	manyQueues      = 20_000
 	manyQueuesShort = 1_000
-	declaresLimit   = 1_000            // a second, at least
+	declaresLimit   = 1_000            // minimum declares per second
 	deliverLimit    = 5 * time.Second  // from the death of a node until every queue has delivered again
 	coldLimit       = 30 * time.Second // from the start of all nodes until every queue has delivered
 	manyCPULimit    = 5.0              // per cent of a core, each node, idle
@@ -28,11 +28,11 @@ const (
 	declarers       = 128              // channels that declare at once
 	fleetHeartbeat  = 10 * time.Second
 	fleetSize       = 24               // connections that consume, and as many that publish
-	settleLimit     = 60 * time.Second // until leaders are where they should be
+	settleLimit     = 60 * time.Second // time limit for leadership to return to the preferred nodes
 )
 
-// queues shows that many replicated queues cost little: to declare, to fail over,
-// to start and to keep. -n gives twenty thousands: times and memory may grow with them, idle CPU may not.
+// queues measures declares, failover, startup and idle cost with many replicated queues. -n counts 20,000 queues. The
+// time and memory limits scale with -n, but the idle CPU limit does not.
 func queues(ctx context.Context, r *run) error {
 	n := r.size(manyQueues, manyQueuesShort, manyQueues)
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
@@ -50,11 +50,11 @@ func queues(ctx context.Context, r *run) error {
 
 // fleet is many queues with one consumer each.
 type fleet struct {
-	times int // of manyQueues, for limits that grow with them
+	times int // multiple of manyQueues, which scales the limits
 	names []string
 	seen  []atomic.Uint64 // the latest round that each queue has delivered
 	round uint64
-	conns []*traffic.Conn // of the consumers
+	conns []*traffic.Conn // the consumers' connections
 	reads sync.WaitGroup
 }
 
@@ -81,17 +81,17 @@ func (f *fleet) declared(ctx context.Context, r *run, w *cluster.Warren) error {
 	}
 	took := time.Since(begin)
 	rate := float64(len(f.names)) / took.Seconds()
-	r.printf("declared %d queues in %.1f s: %.0f a second (at least %d)", len(f.names), took.Seconds(), rate, declaresLimit)
-	if rate < declaresLimit && !r.short && f.times == 1 { // a rate wants a machine to itself
-		return fmt.Errorf("%.0f declares a second", rate)
+	r.printf("declared %d queues in %.1f s: %.0f per second (at least %d)", len(f.names), took.Seconds(), rate, declaresLimit)
+	if rate < declaresLimit && !r.short && f.times == 1 { // a throughput check needs an idle machine
+		return fmt.Errorf("%.0f declares per second", rate)
 	}
 	return nil
 }
 
-// limit is what all queues may take when manyQueues may take d.
+// limit scales a time limit to the number of queues.
 func (f *fleet) limit(d time.Duration) time.Duration { return time.Duration(f.times) * d }
 
-// spread gives parts of the queues to a number of connections, each with its own part.
+// spread divides the queues among concurrent connections.
 func (f *fleet) spread(ctx context.Context, addrs []string, conns int, do func(ch *amqp.Channel, from, to int) error) error {
 	return wait.Parallel(conns, func(i int) error {
 		return withChannel(ctx, addrs[i%len(addrs)], fleetHeartbeat, func(ch *amqp.Channel) error {
@@ -138,7 +138,7 @@ func (f *fleet) consumeOn(c *traffic.Conn, from, to int) error {
 	return nil
 }
 
-// drop ends the consumers' connections without a word.
+// drop closes the consumers' sockets.
 func (f *fleet) drop() {
 	for _, c := range f.conns {
 		c.Drop()
@@ -164,7 +164,7 @@ func (f *fleet) deliverAll(ctx context.Context, addrs []string) error {
 	})
 }
 
-// publish gives every queue a message, by its number, and waits for the confirms.
+// publish sends one message to every queue and waits for the confirms.
 func (f *fleet) publish(ctx context.Context, addrs []string, message func(queue int) amqp.Publishing) error {
 	return f.spread(ctx, addrs, fleetSize, func(ch *amqp.Channel, from, to int) error {
 		if err := ch.Confirm(false); err != nil {
@@ -201,13 +201,13 @@ func (f *fleet) served(ctx context.Context, r *run, w *cluster.Warren) error {
 	return nil
 }
 
-// idles measures the nodes while nobody publishes. That includes what they do once when work has ended, the groups'
-// snapshots and a collection that gives memory back: these grow with the queues, and so does the time measured.
+// idles measures the nodes without traffic. The period includes the snapshots and the garbage collection that follow
+// the load. Their cost grows with the number of queues, so the period does too.
 func (f *fleet) idles(ctx context.Context, r *run, w *cluster.Warren) error {
 	return measureIdle(ctx, r, w, f.limit(idleTime), manyCPULimit, int64(f.times)*manyRSSLimit)
 }
 
-// outlivesANode kills one of the nodes, on which no client is.
+// outlivesANode kills the node that has no clients, and times the failover.
 func (f *fleet) outlivesANode(ctx context.Context, r *run, w *cluster.Warren) error {
 	victim := w.Nodes[2]
 	begin := time.Now()

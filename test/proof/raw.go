@@ -16,7 +16,7 @@ import (
 // rawLimit bounds every step of a raw client.
 const rawLimit = 8 * time.Second
 
-// raw is a client that says whatever it is told to.
+// raw is a client that can send arbitrary bytes.
 type raw struct {
 	net.Conn
 	frames *wire.Reader
@@ -31,7 +31,7 @@ func rawDial(ctx context.Context, addr string) (*raw, error) {
 	return &raw{c, wire.NewReader(c, 131072-wire.FrameOverhead)}, c.SetDeadline(time.Now().Add(rawLimit))
 }
 
-// hello is everything a client sends until its connection is open and channel 1 too.
+// hello returns the bytes that open a connection and channel 1.
 func hello() []byte {
 	b := []byte(wire.ProtocolHeader)
 	b = wire.AppendMethodFrame(b, 0, amqptest.DefaultStartOk())
@@ -63,7 +63,7 @@ func (c *raw) open() error {
 	return c.await(&wire.ChannelOpenOk{})
 }
 
-// await reads until a method like m.
+// await reads until a method of the same type as m arrives.
 func (c *raw) await(m wire.Method) error {
 	wantClass, wantMethod := m.ID()
 	for {
@@ -83,9 +83,9 @@ func (c *raw) await(m wire.Method) error {
 	}
 }
 
-// verdict is how the broker took what it was sent.
+// verdict is the broker's reaction to some input.
 type verdict struct {
-	scope string // "connection", "channel": closed with a code; "socket": hung up; "greeting": told its version and hung up; "silence"
+	scope string // "connection" or "channel" (exception), "socket" (closed), "greeting" (protocol header, then closed) or "silence"
 	code  uint16
 	text  string
 }
@@ -97,8 +97,8 @@ func (v verdict) String() string {
 	return fmt.Sprintf("%s %d %s", v.scope, v.code, v.text)
 }
 
-// verdict reads until the broker closes something, answers, and, after a
-// channel's close, checks that the connection lives on.
+// verdict reads until the broker closes the channel or the connection, and replies. After a channel exception, it
+// checks that the connection still works.
 func (c *raw) verdict() (verdict, error) {
 	for {
 		channel, m, err := c.method()
@@ -129,7 +129,7 @@ func (c *raw) verdict() (verdict, error) {
 	}
 }
 
-// greeted reads what a broker answers to a protocol it does not speak.
+// greeted reads the response to an unsupported protocol header.
 func (c *raw) greeted() (verdict, error) {
 	b, err := io.ReadAll(io.LimitReader(c.Conn, 64))
 	switch {

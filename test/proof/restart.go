@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	restartRate  = 400              // messages a second and publisher
+	restartRate  = 400              // messages per second for each publisher
 	servingLimit = 15 * time.Second // from the last process's start to a confirm on every queue
 )
 
@@ -51,21 +51,21 @@ func restart(ctx context.Context, r *run) error {
 	})
 }
 
-// startedClean says which node took what kill -9 left for damage. No message would be missing for
-// that, as long as the others fill its replicas again.
+// startedClean fails if a node mistook the effects of kill -9 for corruption. The message checks would miss that,
+// because the node would resynchronize from its peers.
 func startedClean(ctx context.Context, w *cluster.Warren) error {
 	for _, n := range w.Nodes {
-		for _, words := range []string{"damaged", "corrupt", saysRebuilt} {
+		for _, words := range []string{"damaged", "corrupt", rebuiltLine} {
 			if lines := n.Log.Matching(0, words); len(lines) > 0 {
 				return fmt.Errorf("%s did not start clean: %s", n.Name, lines[0])
 			}
 		}
 		for _, family := range []string{damagesFamily, rebuiltFamily, "warren_replicas_damaged"} {
-			switch told, err := figure(ctx, n, family); {
+			switch got, err := metricSum(ctx, n, family); {
 			case err != nil:
 				return err
-			case told != 0:
-				return fmt.Errorf("%s did not start clean: %s is %.0f", n.Name, family, told)
+			case got != 0:
+				return fmt.Errorf("%s did not start clean: %s is %.0f", n.Name, family, got)
 			}
 		}
 	}
@@ -95,14 +95,14 @@ func restartOnce(ctx context.Context, w *cluster.Warren, ledger *traffic.Ledger,
 	if err := w.Kill(); err != nil {
 		return 0, err
 	}
-	load.stop() // what it has no answer for is unknown
+	load.stop() // unconfirmed messages now have an unknown outcome
 	for _, i := range order {
 		n := w.Nodes[i]
 		mark := n.Log.Mark()
 		if err := n.Start(); err != nil {
 			return 0, err
 		}
-		if _, err := n.Log.Await(ctx, mark); err != nil { // it is at work before the next one starts
+		if _, err := n.Log.Await(ctx, mark); err != nil { // its first log line fixes the start order
 			return 0, err
 		}
 	}
@@ -123,7 +123,7 @@ func restartOnce(ctx context.Context, w *cluster.Warren, ledger *traffic.Ledger,
 	if err := limited(ctx, drainLimit, ledger.AllDelivered); err != nil {
 		return serving, err
 	}
-	return serving, limited(ctx, wholeLimit, w.AwaitWhole)
+	return serving, limited(ctx, healthyLimit, w.AwaitWhole)
 }
 
 // confirmEach publishes through every node to every queue until each has confirmed.

@@ -12,16 +12,15 @@ import (
 
 const (
 	returningBody    = 4 << 10
-	returningBacklog = 20_000 // messages that stay: their bodies must travel
-	returningChunk   = 25_000 // messages of 4 KiB that go through meanwhile, at a time
+	returningBacklog = 20_000 // unconsumed messages, whose bodies the snapshot must carry
+	returningChunk   = 25_000 // messages per chunk of traffic while the node is down
 	returningChunks  = 6
-	returningShort   = 2 // chunks: still more than a log keeps for who lags
+	returningShort   = 2 // chunks; still more than a log retains for a lagging follower
 	returningSlack   = int64(256) << 20
 )
 
-// returning kills a node for longer than its peers keep their logs for it: it comes
-// back by a snapshot, with the bodies of all that is left, and serves that after the
-// deaths of the others. The disks stay within what is live and a bound.
+// returning keeps a node down until its peers have truncated their logs. It must catch up from a snapshot with all live
+// bodies, and serve them after another node dies. Disk use must stay proportional to the live data.
 func returning(ctx context.Context, r *run) error {
 	chunks := returningChunks
 	if r.short {
@@ -82,8 +81,7 @@ func returning(ctx context.Context, r *run) error {
 		if err != nil {
 			return err
 		}
-		// The others' copies do not help any more: one of them is gone, and the other must
-		// find a majority in the one that returned, which is to lead.
+		// After this kill, the queue has a majority only with the node that returned.
 		if err := w.Nodes[0].Kill(); err != nil {
 			return err
 		}

@@ -16,24 +16,24 @@ const (
 	slowCatchUp = 2 * time.Minute
 )
 
-// stops are how often and for how long a follower is stopped, and what of the throughput must stay.
+// stops describes how a follower is suspended, and the throughput that must remain.
 type stops struct {
-	long  time.Duration // the first one
-	short time.Duration // the others, and the runs of all nodes between them
+	long  time.Duration // duration of the first suspension
+	short time.Duration // duration of later suspensions, and of the baseline runs between them
 	more  int
-	chunk int     // messages that go through at once
-	share float64 // of the throughput with all nodes
+	chunk int     // messages per batch
+	share float64 // minimum fraction of the baseline throughput
 }
 
-// slowFollower stops a follower (SIGSTOP: it holds its connections and says nothing) for minutes,
-// then shortly and again, in turn with runs of all nodes, so that a machine that slows down for other
-// reasons does so in both. The throughput stays, and the follower catches up under load.
+// slowFollower suspends a follower with SIGSTOP, first for minutes and then briefly several times. Baseline runs
+// alternate with the suspensions, so a noisy machine affects both. Throughput must hold, and the follower must catch up
+// under load.
 func slowFollower(ctx context.Context, r *run) error {
 	plan := stops{long: slowMinutes * time.Minute, short: 20 * time.Second, more: 5, chunk: 20_000, share: 0.9}
 	switch {
 	case r.times > 0:
 		plan.long = time.Duration(r.times) * time.Minute
-	case r.short: // nothing stands still, whatever else runs on the machine
+	case r.short: // only require progress, because the machine may be busy
 		plan = stops{long: 6 * time.Second, short: 3 * time.Second, chunk: 2_000, share: 0.4}
 	}
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
@@ -46,20 +46,20 @@ func slowFollower(ctx context.Context, r *run) error {
 			return err
 		}
 		others := slices.DeleteFunc(slices.Clone(w.Nodes), func(n *cluster.Node) bool { return n == leads })
-		f := &following{pump: p, from: leads, to: others[0], stopped: others[1], w: w, plan: plan}
-		return f.judge(ctx, r)
+		f := &slowFollowerRun{pump: p, from: leads, to: others[0], stopped: others[1], w: w, plan: plan}
+		return f.check(ctx, r)
 	})
 }
 
-// following is a load whose follower is stopped now and then.
-type following struct {
+// slowFollowerRun is the state of the slowfollower proof.
+type slowFollowerRun struct {
 	*pump
 	from, to, stopped *cluster.Node
 	w                 *cluster.Warren
 	plan              stops
 }
 
-// passed is messages that went through, and how long that took.
+// passed is a throughput sample.
 type passed struct {
 	messages int
 	took     time.Duration
@@ -67,9 +67,9 @@ type passed struct {
 
 func (p passed) rate() float64 { return float64(p.messages) / p.took.Seconds() }
 
-func (f *following) judge(ctx context.Context, r *run) error {
+func (f *slowFollowerRun) check(ctx context.Context, r *run) error {
 	var all, without, long passed
-	if err := f.run(ctx, f.plan.short, &passed{}); err != nil { // nothing is new to anybody after that
+	if err := f.run(ctx, f.plan.short, &passed{}); err != nil { // warm-up
 		return err
 	}
 	if err := f.run(ctx, f.plan.short, &all); err != nil {
@@ -101,8 +101,8 @@ func (f *following) judge(ctx context.Context, r *run) error {
 	return nil
 }
 
-// run lets messages through for a time and adds them to sum.
-func (f *following) run(ctx context.Context, d time.Duration, sum *passed) error {
+// run publishes and consumes for d, and adds the result to sum.
+func (f *slowFollowerRun) run(ctx context.Context, d time.Duration, sum *passed) error {
 	begin := time.Now()
 	for time.Since(begin) < d {
 		if err := through(ctx, f.from, f.to, f.pump, f.plan.chunk); err != nil {
@@ -114,9 +114,9 @@ func (f *following) run(ctx context.Context, d time.Duration, sum *passed) error
 	return nil
 }
 
-// stop stops the follower for a time under load, and returns how long after its return, still under
-// load, it has applied all that there was when it returned.
-func (f *following) stop(ctx context.Context, d time.Duration, sum *passed) (caughtUp time.Duration, err error) {
+// stop suspends the follower for d. It returns how long the follower then takes, under load, to apply the entries that
+// it missed.
+func (f *slowFollowerRun) stop(ctx context.Context, d time.Duration, sum *passed) (caughtUp time.Duration, err error) {
 	if err := f.stopped.Pause(); err != nil {
 		return 0, err
 	}
@@ -148,7 +148,7 @@ func (f *following) stop(ctx context.Context, d time.Duration, sum *passed) (cau
 	}
 }
 
-// short says what a node has not applied yet that another one had.
+// short describes a group in which the named node is behind goal, or returns "".
 func short(all []cluster.Status, name string, goal cluster.Status) string {
 	applied := make(map[uint64]uint64)
 	for _, s := range all {

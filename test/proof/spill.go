@@ -57,7 +57,7 @@ func spillOnce(ctx context.Context, r *run, w *cluster.Warren, p pump, count int
 		name string
 		run  func(context.Context, *cluster.Node, int) error
 	}{{"confirmed", p.fill}, {"drained in order", p.drain}} {
-		var trips neighbour
+		var trips neighbor
 		calls := inBackground(ctx, func(ctx context.Context) error { return roundTrips(ctx, home, &trips) })
 		begin := time.Now()
 		err := phase.run(ctx, home, count)
@@ -77,7 +77,7 @@ func spillOnce(ctx context.Context, r *run, w *cluster.Warren, p pump, count int
 }
 
 // roundTrips sends one message at a time through an exclusive queue and records how long each takes.
-func roundTrips(ctx context.Context, n *cluster.Node, trips *neighbour) error {
+func roundTrips(ctx context.Context, n *cluster.Node, trips *neighbor) error {
 	err := onChannel(ctx, n.AMQP, func(ch *amqp.Channel) error {
 		q, err := ch.QueueDeclare("", false, false, true, false, nil)
 		if err != nil {

@@ -18,25 +18,25 @@ const (
 	secret      = "the secret of this cluster"
 	otherSecret = "the secret of another one"
 
-	refusedMark   = "refused" // begins what a node logs about a refusal
+	refusedMark   = "refused" // appears in every log line about a rejected node
 	refusedWithin = 20 * time.Second
-	repeatWatch   = 10 * time.Second // how long the line must not come again
+	repeatWatch   = 10 * time.Second // how long to check that the line is not repeated
 )
 
-// stranger starts nodes that do not belong to a cluster beside it.
+// stranger checks that a cluster rejects nodes that do not belong to it.
 func stranger(ctx context.Context, r *run) error {
 	return withCluster(ctx, r, cluster.Options{Secret: secret}, func(w *cluster.Warren) error {
 		var errs []error
 		for _, s := range []struct {
 			what string
 			make func(context.Context, *cluster.Warren) (*cluster.Node, error)
-			here []string // what the line of the cluster's nodes says, beside the mark
+			here []string // words that a member's log line must contain in addition to refusedMark
 		}{
 			{"a wrong secret", wrongSecret, []string{"secret"}},
 			{"a node of another cluster", otherCluster, []string{"cluster", "outsider@"}},
 			{"a second node of the same name", sameName, []string{"name", "n2@"}},
 		} {
-			if err := refusedStranger(ctx, r, w, s.what, s.make, s.here); err != nil {
+			if err := checkRejected(ctx, r, w, s.what, s.make, s.here); err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", s.what, err))
 			}
 		}
@@ -48,7 +48,7 @@ func wrongSecret(_ context.Context, w *cluster.Warren) (*cluster.Node, error) {
 	return w.Stranger("intruder", cluster.Options{Secret: otherSecret}, w.Seeds())
 }
 
-// otherCluster is a node that formed a cluster of its own before it was told of this one.
+// otherCluster returns a node that has formed its own cluster and now has this cluster's seeds.
 func otherCluster(ctx context.Context, w *cluster.Warren) (*cluster.Node, error) {
 	n, err := w.Stranger("outsider", cluster.Options{Secret: secret, Size: 1}, nil)
 	if err != nil {
@@ -71,9 +71,8 @@ func sameName(_ context.Context, w *cluster.Warren) (*cluster.Node, error) {
 	return w.Stranger("n2", cluster.Options{Secret: secret}, w.Seeds())
 }
 
-// refusedStranger starts it, waits for a line about it on both sides, and
-// checks that the line is not repeated and the cluster is what it was.
-func refusedStranger(ctx context.Context, r *run, w *cluster.Warren, what string, make func(context.Context, *cluster.Warren) (*cluster.Node, error), here []string) error {
+// checkRejected starts a foreign node. Both sides must log the rejection once, and the membership must not change.
+func checkRejected(ctx context.Context, r *run, w *cluster.Warren, what string, make func(context.Context, *cluster.Warren) (*cluster.Node, error), here []string) error {
 	before, err := members(ctx, w)
 	if err != nil {
 		return err
@@ -90,9 +89,9 @@ func refusedStranger(ctx context.Context, r *run, w *cluster.Warren, what string
 		return err
 	}
 	defer s.Kill()
-	told, err := linesOnBothSides(ctx, w, s, marks, here)
+	got, err := linesOnBothSides(ctx, w, s, marks, here)
 	r.printf("%s:", what)
-	for _, line := range told {
+	for _, line := range got {
 		r.printf("    %s", line)
 	}
 	if err != nil {
@@ -116,8 +115,7 @@ func refusedStranger(ctx context.Context, r *run, w *cluster.Warren, what string
 	return stillServes(ctx, w)
 }
 
-// repeats says whether two lines say the same. A stranger may refuse each of
-// the nodes that it meets, with a line for each.
+// repeats reports whether two log lines have the same text. A foreign node may log one distinct line for each member.
 func repeats(lines []string) bool {
 	said := make(map[string]bool)
 	for _, line := range lines {
@@ -131,15 +129,15 @@ func repeats(lines []string) bool {
 	return false
 }
 
-// linesOnBothSides waits for the stranger's line and one of the cluster's.
-func linesOnBothSides(ctx context.Context, w *cluster.Warren, s *cluster.Node, marks map[*cluster.Node]int, here []string) (told []string, err error) {
+// linesOnBothSides waits until the foreign node and one member have logged the rejection.
+func linesOnBothSides(ctx context.Context, w *cluster.Warren, s *cluster.Node, marks map[*cluster.Node]int, here []string) (got []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, refusedWithin)
 	defer cancel()
 	theirs, err := s.Log.Await(ctx, marks[s], refusedMark)
 	if err != nil {
-		return nil, fmt.Errorf("the stranger says nothing: %w; its log ends with:\n%s", err, s.Log.Tail(10))
+		return nil, fmt.Errorf("the foreign node logged no rejection: %w; its log ends with:\n%s", err, s.Log.Tail(10))
 	}
-	told = append(told, "stranger: "+theirs)
+	got = append(got, "stranger: "+theirs)
 	first := make(chan string, len(w.Nodes))
 	for _, n := range w.Nodes {
 		go func() {
@@ -150,13 +148,13 @@ func linesOnBothSides(ctx context.Context, w *cluster.Warren, s *cluster.Node, m
 	}
 	select {
 	case line := <-first:
-		return append(told, line), nil
+		return append(got, line), nil
 	case <-ctx.Done():
-		return told, fmt.Errorf("no node of the cluster says a word about %s with %q", s.Name, here)
+		return got, fmt.Errorf("no member logged the rejection of %s with %q", s.Name, here)
 	}
 }
 
-// members is the nodes as the first one knows them.
+// members returns the membership as the first node sees it.
 func members(ctx context.Context, w *cluster.Warren) ([]string, error) {
 	s, err := w.Nodes[0].Status(ctx)
 	if err != nil {

@@ -12,16 +12,16 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// wrongField is something that a client must not send, and how it must end.
+// wrongField is an invalid input and the expected reaction.
 type wrongField struct {
 	name  string
 	bytes []byte   // sent after hello, or instead of it when bare
-	bare  bool     // nothing is sent before
-	want  []string // scopes and codes, any of them
-	text  string   // part of the text; "" = any
+	bare  bool     // skip the handshake
+	want  []string // acceptable scopes and codes
+	text  string   // substring of the reply text
 }
 
-// methods is frames of methods on one channel.
+// methods encodes method frames for one channel.
 func methods(channel uint16, ms ...wire.Method) []byte {
 	var b []byte
 	for _, m := range ms {
@@ -51,13 +51,13 @@ func header(channel, class uint16, size uint64) []byte {
 func content(m wire.Method, p wire.Properties, body string) []byte {
 	props, err := p.Append(nil)
 	if err != nil {
-		panic(err) // the properties are written in this file
+		panic(err) // the properties are constants
 	}
 	return wire.AppendContent(methods(1, m), 1, 131072, 60, props, []byte(body))
 }
 
-// deepTable is a method with an argument table nested depth times, in bytes:
-// the codec refuses to write it.
+// deepTable encodes a method whose argument table is nested depth times. It writes the bytes itself, because the codec
+// rejects such a table.
 func deepTable(depth int) []byte {
 	table := []byte{0, 0, 0, 0}
 	for range depth {
@@ -70,7 +70,7 @@ func deepTable(depth int) []byte {
 
 var publish = &wire.BasicPublish{RoutingKey: "nowhere"}
 
-// wrongFields is the table of the specification's and RabbitMQ's refusals.
+// wrongFields lists inputs that the specification or RabbitMQ rejects.
 func wrongFields() []wrongField {
 	tune := &wire.ConnectionTuneOk{ChannelMax: 2047, FrameMax: 131072}
 	noLogin := func(mechanism, response string) []byte {
@@ -188,13 +188,12 @@ func (w wrongField) try(ctx context.Context, addr string) (verdict, error) {
 	return c.verdict()
 }
 
-// is says whether v is what a table calls "scope code".
+// is reports whether v matches a string of the form "scope code".
 func (v verdict) is(want string) bool {
 	return want == v.scope || want == fmt.Sprintf("%s %d", v.scope, v.code)
 }
 
-// channels opens the channels from first to last: it is how many there are that
-// counts, not their numbers.
+// channels opens the channels from first to last. The limit applies to their count, not their numbers.
 func channels(first, last uint16) (all []byte) {
 	for n := first; n <= last; n++ {
 		all = append(all, methods(n, &wire.ChannelOpen{})...)

@@ -60,7 +60,7 @@ func TestAMQP10DrainOutlivesTheLeader(t *testing.T) {
 		k.Drain(0, 3, 10)
 		time.Sleep(100 * time.Millisecond)
 		c.Machines[1].Kill()
-		c.Mend(1, 0)
+		c.Heal(1, 0)
 		k.ExpectBodies("4 5 6 7 8")
 		k.ExpectDrained(13, 0)
 

@@ -55,7 +55,7 @@ func modifyAcrossFailures(t *testing.T) {
 		k.Settle(id, id, wire10.Modified{DeliveryFailed: true, MessageAnnotations: wire10.Map{a, delay}})
 		time.Sleep(100 * time.Millisecond)
 		c.Machines[leads].Kill()
-		c.Mend(leads, edge)
+		c.Heal(leads, edge)
 		id = expectModified(t, k, 1, wire10.Map{a})
 		if late := time.Since(due); late < 0 || late > time.Second {
 			t.Errorf("redelivered %v after the requested time", late)

@@ -23,8 +23,8 @@ func TestAMQP10PublishesOutliveTheLeader(t *testing.T) {
 			p.Publish(0, amqp10test.Data(body))
 		}
 		c.Machines[1].Kill()
-		c.Mend(1, 0)
-		c.Mend(1, 2)
+		c.Heal(1, 0)
+		c.Heal(1, 2)
 		for accepted := uint32(0); accepted < 3; {
 			d := amqp10test.Expect[*wire10.Disposition](p)
 			if d.State != (wire10.Accepted{}) {

@@ -153,7 +153,7 @@ func (c *Cluster) campaign(seed uint64, script func(context.Context, *campaign))
 	}
 
 	c.Start()
-	if !c.AwaitReady(time.Minute) || !c.awaitShared() {
+	if !c.AwaitReady(time.Minute) || !c.awaitConverged() {
 		return "the cluster did not form"
 	}
 	if err := k.clients.Declare(context.Background()); err != nil {
@@ -228,14 +228,14 @@ func (k *campaign) inject(e episode) bool {
 	case "rolling":
 		return k.c.rolling(rand.New(rand.NewPCG(uint64(f.For), 0)))
 	default:
-		k.c.SufferAll(e)
+		k.c.InjectAll(e)
 	}
 	return true
 }
 
 // recover waits until the cluster is healthy and has caught up with the clients.
 func (k *campaign) recover() bool {
-	if !k.c.awaitShared() || !k.checkpoint(false) {
+	if !k.c.awaitConverged() || !k.checkpoint(false) {
 		return false
 	}
 	k.rec.Record(history.Event{Type: history.Digests, Replicas: k.digests()})

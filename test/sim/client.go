@@ -19,7 +19,7 @@ const (
 	channelNo   = 1
 )
 
-// events are what a client hears without having asked; from its reader alone.
+// events are the callbacks for asynchronous methods. They run on the client's reader goroutine.
 type events struct {
 	deliver   func(cl *Client, m *wire.BasicDeliver, body string)
 	confirmed func(tag uint64, multiple, ack bool)
@@ -29,7 +29,7 @@ type events struct {
 // Client is an AMQP connection with one channel. Any exception ends it.
 type Client struct {
 	nc      net.Conn
-	server  *process // that it is connected to
+	server  *process // the process at the other end
 	events  events
 	replies chan wire.Method
 	ended   chan struct{}
@@ -40,7 +40,6 @@ type Client struct {
 	endedAt time.Time
 }
 
-// errEnded: the connection has ended.
 var errEnded = errors.New("connection ended")
 
 // Dial connects a client host to a node and opens the channel.
@@ -166,7 +165,7 @@ func (cl *Client) write(b []byte) error {
 	return nil
 }
 
-// fail ends the connection without a word.
+// fail closes the socket and records the first error.
 func (cl *Client) fail(err error) {
 	cl.once.Do(func() {
 		cl.err = errors.Join(errEnded, err)
@@ -195,9 +194,9 @@ func (cl *Client) beat() {
 	}
 }
 
-// read passes on what comes until the connection ends; silence is an end too.
+// read dispatches frames until the connection ends or times out.
 func (cl *Client) read() {
-	frames := wire.NewReader(impatient{cl.nc}, frameMax)
+	frames := wire.NewReader(deadlineReader{cl.nc}, frameMax)
 	var content assembly
 	for {
 		f, err := frames.ReadFrame()
@@ -211,20 +210,20 @@ func (cl *Client) read() {
 	}
 }
 
-// impatient is a connection on which silence is an error.
-type impatient struct{ nc net.Conn }
+// deadlineReader fails a read after missed heartbeats.
+type deadlineReader struct{ nc net.Conn }
 
-func (i impatient) Read(b []byte) (int, error) {
+func (i deadlineReader) Read(b []byte) (int, error) {
 	if err := i.nc.SetReadDeadline(time.Now().Add(2*heartbeat + time.Second)); err != nil {
 		return 0, err
 	}
 	return i.nc.Read(b)
 }
 
-// assembly is a delivery whose content is on its way.
+// assembly is a delivery whose content frames are still arriving.
 type assembly struct {
 	method *wire.BasicDeliver
-	got    *wire.BasicGetOk // what method was made of, if it is the answer to basic.get
+	got    *wire.BasicGetOk // set if the delivery is a response to basic.get
 	size   uint64
 	body   []byte
 }
@@ -280,13 +279,13 @@ func (cl *Client) method(m wire.Method, content *assembly) error {
 	return nil
 }
 
-// answer gives m to whoever has asked.
+// answer passes a response to the pending call.
 func (cl *Client) answer(m wire.Method) error {
 	select {
 	case cl.replies <- m:
 		return nil
 	default:
-		return fmt.Errorf("%s was not asked for", m.Name())
+		return fmt.Errorf("unexpected %s", m.Name())
 	}
 }
 

@@ -31,14 +31,14 @@ const (
 	// segmentBytes is small, so that a schedule fills several segments.
 	segmentBytes = 256 << 10
 
-	// transientBytes is so little that a test can fill it.
+	// transientBytes is small, so that a test can exceed it.
 	transientBytes = 1 << 20
 )
 
 // Cluster is a few machines and the networks between them.
 type Cluster struct {
-	Machines []*Machine // they form the cluster, and clients know of them
-	spares   []*Machine // that came later
+	Machines []*Machine // the initial members, which clients connect to
+	spares   []*Machine // machines that were added later
 
 	tb      testing.TB
 	rng     *rand.Rand
@@ -51,17 +51,17 @@ type Cluster struct {
 
 	protocols          []string      // of the clients, as named by test/chaos/workload; AMQP is always served
 	serveHTTP          bool          // the nodes listen for the HTTP API
-	replicateTransient bool          // the nodes are told so
+	replicateTransient bool          // sets node.Config.ReplicateTransient
 	spillFails         bool          // no file can be created for transient messages
 	stallTimeout       time.Duration // of the nodes; 0: their default
-	groupsPerNode      int           // that awaitShared expects
+	groupsPerNode      int           // that awaitConverged expects
 	pollPeriod         time.Duration // of Await
 	clusterLimits      topology.Limits
 
 	configure func(*node.Config) // if set, it changes the configuration of each node
 
 	mu       sync.Mutex
-	cuts     map[[2]int]int // from, to: how many faults cut it
+	cuts     map[[2]int]int // number of active cuts, by source and destination
 	silenced map[[2]int]int // the same for gossip, which some faults cut by itself
 	failures []string
 
@@ -72,18 +72,18 @@ type Cluster struct {
 	isolated    outages // machines that cannot reach a majority
 }
 
-// wholeLogs are many snapshots, and logs of which nothing goes: they are read at the
-// end. shortLogs keep hardly more than what is live: who lags is sent a snapshot.
+// completeLogs takes frequent snapshots but never truncates, so that the logs can be replayed. shortLogs truncates early,
+// so that a lagging follower needs a snapshot.
 var (
-	wholeLogs = group.SnapshotLimits{Bytes: 256 << 10, Entries: 512, Trailing: math.MaxInt64, TrailingEmpty: math.MaxInt64}
-	shortLogs = group.SnapshotLimits{Bytes: 1 << 10, Entries: 8, Trailing: 256, TrailingEmpty: 64, TrailingHeld: 1 << 20}
+	completeLogs = group.SnapshotLimits{Bytes: 256 << 10, Entries: 512, Trailing: math.MaxInt64, TrailingEmpty: math.MaxInt64}
+	shortLogs    = group.SnapshotLimits{Bytes: 1 << 10, Entries: 8, Trailing: 256, TrailingEmpty: 64, TrailingHeld: 1 << 20}
 )
 
-// NewCluster makes machines with empty disks; none runs. It is called in a bubble.
+// NewCluster creates stopped machines with empty disks. It is called in a synctest bubble.
 func NewCluster(tb testing.TB, seed uint64, machines int) *Cluster {
 	c := &Cluster{
 		tb: tb, network: memconn.New(), gossip: memnet.New(seed), log: &record{began: time.Now()}, cuts: make(map[[2]int]int),
-		silenced: make(map[[2]int]int), limits: wholeLogs, groupsPerNode: 4, pollPeriod: 50 * time.Millisecond,
+		silenced: make(map[[2]int]int), limits: completeLogs, groupsPerNode: 4, pollPeriod: 50 * time.Millisecond,
 	}
 	c.logger = slog.New(&nodeHandler{record: c.log, name: "sim"})
 	c.gossip.SetDelay(linkLatency, linkLatency)
@@ -97,19 +97,19 @@ func NewCluster(tb testing.TB, seed uint64, machines int) *Cluster {
 	return c
 }
 
-// machine makes the machine of a number, with an empty disk.
+// machine creates machine i with an empty disk.
 func (c *Cluster) machine(i int) *Machine {
 	return &Machine{c: c, Name: fmt.Sprintf("n%d", i+1), host: fmt.Sprintf("127.0.0.%d", i+1), sync: syncTime, disk: c.disk()}
 }
 
 func (c *Cluster) disk() *disk {
-	return &disk{files: memfs.New(c.rng.Uint64()), incarnation: fmt.Sprintf("%016x", c.rng.Uint64()), stores: make(map[string]*kept)}
+	return &disk{files: memfs.New(c.rng.Uint64()), incarnation: fmt.Sprintf("%016x", c.rng.Uint64()), stores: make(map[string]*raftState)}
 }
 
-// all are the machines, by number.
+// all returns the initial machines followed by the spares.
 func (c *Cluster) all() []*Machine { return slices.Concat(c.Machines, c.spares) }
 
-// Spare makes one machine more, whose node will join the cluster.
+// Spare adds a machine whose node joins the cluster when it is started.
 func (c *Cluster) Spare() *Machine {
 	m := c.machine(len(c.Machines) + len(c.spares))
 	m.joins = true
@@ -125,12 +125,11 @@ func (c *Cluster) Start() {
 	}
 }
 
-// Close ends everything and lets what is left of the processes run out: a bubble
-// ends with its last goroutine.
+// Close kills all nodes and waits for their goroutines, which must exit before the bubble can end.
 func (c *Cluster) Close() {
 	for _, m := range c.all() {
 		m.Kill()
-		if m.dark {
+		if m.powerLoss {
 			c.network.Return(m.host)
 		}
 	}
@@ -139,7 +138,7 @@ func (c *Cluster) Close() {
 	time.Sleep(30 * time.Second)
 }
 
-// delay makes everything from and to a machine take d.
+// delay sets the latency of all links to and from a machine.
 func (c *Cluster) delay(m *Machine, d time.Duration) {
 	for _, other := range c.Machines {
 		c.network.Latency(m.host, other.host, d)
@@ -147,7 +146,7 @@ func (c *Cluster) delay(m *Machine, d time.Duration) {
 	}
 }
 
-// Cut holds back what one machine sends to another, until Mend as often.
+// Cut holds back the traffic from one machine to another. Each call needs a matching call of Heal.
 func (c *Cluster) Cut(from, to int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -157,8 +156,8 @@ func (c *Cluster) Cut(from, to int) {
 	c.cutGossip(from, to, 1)
 }
 
-// Mend takes a Cut back.
-func (c *Cluster) Mend(from, to int) {
+// Heal undoes one Cut.
+func (c *Cluster) Heal(from, to int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := c.all()
@@ -181,7 +180,7 @@ func (c *Cluster) cutGossip(from, to, change int) {
 }
 
 // Isolate cuts a machine off from all others, in both directions.
-func (c *Cluster) Isolate(i int) (mend func()) {
+func (c *Cluster) Isolate(i int) (heal func()) {
 	c.logger.Info("-- isolated", "node", c.Machines[i].Name)
 	for j := range c.all() {
 		if j != i {
@@ -190,17 +189,17 @@ func (c *Cluster) Isolate(i int) (mend func()) {
 		}
 	}
 	return func() {
-		c.logger.Info("-- isolated no more", "node", c.Machines[i].Name)
+		c.logger.Info("-- isolation ended", "node", c.Machines[i].Name)
 		for j := range c.all() {
 			if j != i {
-				c.Mend(i, j)
-				c.Mend(j, i)
+				c.Heal(i, j)
+				c.Heal(j, i)
 			}
 		}
 	}
 }
 
-// failure notes what must not be.
+// failure records a violation.
 func (c *Cluster) failure(format string, args ...any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -210,18 +209,18 @@ func (c *Cluster) failure(format string, args ...any) {
 	c.logger.Error("!! " + fmt.Sprintf(format, args...))
 }
 
-// Failed returns what was noted by failure.
+// Failed returns the recorded violations.
 func (c *Cluster) Failed() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return append([]string(nil), c.failures...)
 }
 
-// Await waits in virtual time until holds; within is what it may take.
+// Await polls in virtual time until holds returns true. A timeout is recorded as a violation.
 func (c *Cluster) Await(within time.Duration, what string, holds func() bool) bool {
 	for deadline := time.Now().Add(within); !holds(); time.Sleep(c.pollPeriod) {
 		if time.Now().After(deadline) {
-			c.failure("after %v not yet: %s", within, what)
+			c.failure("timed out after %v waiting until: %s", within, what)
 			return false
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
-// directed runs a test with three nodes that serve.
+// directed runs a test on a ready three-node cluster.
 func directed(t *testing.T, f func(t *testing.T, c *Cluster), change ...func(*Cluster)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -26,15 +26,15 @@ func directed(t *testing.T, f func(t *testing.T, c *Cluster), change ...func(*Cl
 		}
 		c.Start()
 		if c.AwaitReady(time.Minute) {
-			time.Sleep(5 * time.Second) // until there are all groups
-			if c.Await(30*time.Second, "groups are led where they should be", c.settled) {
+			time.Sleep(5 * time.Second) // until all groups exist
+			if c.Await(30*time.Second, "all groups have their preferred leaders", c.settled) {
 				f(t, c)
 			}
 		}
 	})
 }
 
-// settled tells whether every group is led by the node that is preferred, and all know it.
+// settled reports whether all nodes see every group led by its preferred leader.
 func (c *Cluster) settled() bool {
 	for _, m := range c.Machines {
 		n := m.Node()
@@ -50,7 +50,7 @@ func (c *Cluster) settled() bool {
 	return true
 }
 
-// finish ends the cluster and tells what it noted, with its log when the test has failed.
+// finish reports the violations, prints the log if the test failed, and closes the cluster.
 func (c *Cluster) finish(t *testing.T) {
 	for _, f := range c.Failed() {
 		t.Error(f)
@@ -96,11 +96,10 @@ func durable(c *Cluster, name string, i int) {
 	}
 }
 
-// A leader that is killed with batches on their way: each is in the queue once, in
-// order, and the confirms go on soon.
+// Each message must be stored once and in order, and confirms must resume quickly.
 func TestLeaderKilledWithBatchesInFlight(t *testing.T) {
-	for _, dark := range []bool{false, true} {
-		t.Run(fmt.Sprintf("power cut %v", dark), func(t *testing.T) {
+	for _, powerLoss := range []bool{false, true} {
+		t.Run(fmt.Sprintf("power cut %v", powerLoss), func(t *testing.T) {
 			directed(t, func(t *testing.T, c *Cluster) {
 				durable(c, "q", 1)
 				p := c.Publisher("p", c.Machines[0])
@@ -116,7 +115,7 @@ func TestLeaderKilledWithBatchesInFlight(t *testing.T) {
 						n++
 						p.PublishTo("q", fmt.Sprint(n))
 						if i == each/2 {
-							if dark {
+							if powerLoss {
 								bound = 6 * time.Second
 								leads.Crash()
 							} else {
@@ -142,7 +141,7 @@ func TestLeaderKilledWithBatchesInFlight(t *testing.T) {
 	}
 }
 
-// A queue that is neither durable nor exclusive outlives its node where such queues have replicas.
+// With ReplicateTransient, a non-durable, non-exclusive queue survives the loss of its node.
 func TestATransientQueueWithReplicas(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		p := c.Connect("p", c.Machines[1])
@@ -162,11 +161,10 @@ func TestATransientQueueWithReplicas(t *testing.T) {
 	}, func(c *Cluster) { c.replicateTransient = true })
 }
 
-// A consumer's node dies: what the consumer held goes to another one, in its place
-// and with the flag.
+// The dead consumer's unacknowledged messages go to another consumer, in order and flagged as redelivered.
 func TestConsumersNodeDies(t *testing.T) {
-	for _, dark := range []bool{false, true} {
-		t.Run(fmt.Sprintf("power cut %v", dark), func(t *testing.T) {
+	for _, powerLoss := range []bool{false, true} {
+		t.Run(fmt.Sprintf("power cut %v", powerLoss), func(t *testing.T) {
 			directed(t, func(t *testing.T, c *Cluster) {
 				durable(c, "q", 1)
 				k := c.Connect("k", c.Machines[0])
@@ -177,7 +175,7 @@ func TestConsumersNodeDies(t *testing.T) {
 				if got := k.Deliveries(3, 5*time.Second); got != "1 2 3" {
 					t.Fatalf("the first consumer has %q", got)
 				}
-				c.Machines[0].halt(dark)
+				c.Machines[0].halt(powerLoss)
 				other := c.Connect("other", c.Machines[2])
 				time.Sleep(20 * time.Second)
 				other.Must(&wire.BasicConsume{Queue: "q", ConsumerTag: "c"})
@@ -189,15 +187,14 @@ func TestConsumersNodeDies(t *testing.T) {
 	}
 }
 
-// Leadership moves while consumers hold messages: what a living consumer holds is
-// delivered to nobody, and can be acknowledged at the new leader.
+// Messages that a connected consumer holds are not redelivered, and the new leader accepts their acknowledgements.
 func TestLeadershipMovesUnderUnacknowledgedMessages(t *testing.T) {
 	for _, how := range []string{"kill", "powercut", "isolate", "stop"} {
 		t.Run(how, func(t *testing.T) {
 			directed(t, func(t *testing.T, c *Cluster) {
 				durable(c, "q", 1)
 				p := c.Publisher("p", c.Machines[0])
-				var ks []*Script // the first two hold messages; the third could have more
+				var ks []*Script // the first two hold messages; the third has spare prefetch capacity
 				for i, prefetch := range []uint16{3, 3, 100} {
 					k := c.Connect(fmt.Sprint("k", i), c.Machines[i%2*2])
 					k.Must(&wire.BasicQos{PrefetchCount: prefetch})
@@ -242,7 +239,7 @@ func TestLeadershipMovesUnderUnacknowledgedMessages(t *testing.T) {
 				for i := range ks {
 					ks[i].Ack()
 				}
-				// A follower may hear of the last commit two of Raft's CommitTimeouts later.
+				// A follower may learn of the last commit up to twice Raft's CommitTimeout later.
 				c.Await(5*time.Second, "the replicas on both sides of n2 are empty", func() bool {
 					for i, m := range c.Machines {
 						if n := m.Node(); n != nil && i != 1 && backlog(n) > 0 {
@@ -256,12 +253,12 @@ func TestLeadershipMovesUnderUnacknowledgedMessages(t *testing.T) {
 	}
 }
 
-// All nodes end at once under load and come back in any order, with all that was
-// confirmed, and serve soon.
+// All nodes fail at once under load. In any start order, they must become ready quickly and keep every confirmed
+// message.
 func TestAllStopAndStartInAnyOrder(t *testing.T) {
 	for _, order := range [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
-		for _, dark := range []bool{false, true} {
-			t.Run(fmt.Sprint(order, dark), func(t *testing.T) {
+		for _, powerLoss := range []bool{false, true} {
+			t.Run(fmt.Sprint(order, powerLoss), func(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
 					c := NewCluster(t, *seed, 3)
@@ -273,7 +270,7 @@ func TestAllStopAndStartInAnyOrder(t *testing.T) {
 						time.Sleep(2 * time.Second)
 						over := c.faults.begin()
 						for _, m := range c.Machines {
-							m.halt(dark)
+							m.halt(powerLoss)
 						}
 						for _, i := range order {
 							time.Sleep(time.Second)
@@ -289,8 +286,7 @@ func TestAllStopAndStartInAnyOrder(t *testing.T) {
 	}
 }
 
-// Nobody is warned when all nodes are stopped together: there is none to take over. A node that
-// stops alone, and whose groups nobody takes, says so.
+// Stopping the whole cluster logs no warnings. A node that stops alone warns if it cannot transfer its leaderships.
 func TestWhoStopsWarnsOfWhatMatters(t *testing.T) {
 	warnings := func(c *Cluster) (list []string) {
 		_, since, _ := strings.Cut(c.log.String(), "-- stop")
@@ -322,24 +318,24 @@ func TestWhoStopsWarnsOfWhatMatters(t *testing.T) {
 			}
 			c.Machines[0].Stop()
 			if got := warnings(c); len(got) == 0 || !strings.Contains(got[0], "queue groups could not be transferred") {
-				t.Errorf("a node that nobody follows warns: %q", got)
+				t.Errorf("warnings of a node that cannot transfer leadership: %q", got)
 			}
 		})
 	})
 }
 
-// A node without a majority confirms nothing and refuses changes in time; its
-// consumers stay, and all goes on when the others are back.
+// A node without a majority confirms nothing and fails declares in time. Its clients stay connected, and resume when
+// the other nodes return.
 func TestMinority(t *testing.T) {
-	for _, dark := range []bool{false, true} {
-		t.Run(fmt.Sprintf("power cut %v", dark), func(t *testing.T) {
+	for _, powerLoss := range []bool{false, true} {
+		t.Run(fmt.Sprintf("power cut %v", powerLoss), func(t *testing.T) {
 			directed(t, func(t *testing.T, c *Cluster) {
 				durable(c, "q", 0)
 				p := c.Publisher("p", c.Machines[0])
 				k := c.Connect("k", c.Machines[0])
 				k.Must(&wire.BasicConsume{Queue: "q", ConsumerTag: "c"})
 				for _, m := range c.Machines[1:] {
-					m.halt(dark)
+					m.halt(powerLoss)
 				}
 				p.PublishTo("q", numbers(1, 5)...)
 				began := time.Now()
@@ -367,14 +363,14 @@ func TestMinority(t *testing.T) {
 	}
 }
 
-// Publishers at a node without a majority hear of it in time. What was refused does not come later.
+// A message that was nacked for lack of a majority must not be delivered later.
 func TestWithoutAMajorityPublishesFailInTime(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 0)
 		for _, m := range c.Machines[1:] {
 			m.Kill()
 		}
-		time.Sleep(5 * time.Second) // the leader gives up
+		time.Sleep(5 * time.Second) // until the leader steps down
 		refused := make(chan uint64, 10)
 		p, err := c.Dial("p", c.Machines[0], events{confirmed: func(tag uint64, _, ack bool) {
 			if ack {
@@ -398,11 +394,11 @@ func TestWithoutAMajorityPublishesFailInTime(t *testing.T) {
 			select {
 			case tag = <-refused:
 			case <-time.After(time.Minute):
-				t.Fatalf("after %v nothing is said of what follows message %d", time.Since(began), tag)
+				t.Fatalf("after %v there is no nack beyond message %d", time.Since(began), tag)
 			}
 		}
 		if took := time.Since(began); took < 25*time.Second || took > 35*time.Second {
-			t.Errorf("the publisher hears of it after %v", took)
+			t.Errorf("the nacks arrived after %v", took)
 		}
 		p.Abort()
 		for _, m := range c.Machines[1:] {
@@ -419,8 +415,7 @@ func TestWithoutAMajorityPublishesFailInTime(t *testing.T) {
 	})
 }
 
-// Three fresh nodes whose links come and go, and that lose power meanwhile, form
-// one cluster.
+// Three new nodes form one cluster despite partitions and power losses.
 func TestBootstrapUnderPartitions(t *testing.T) {
 	for s := uint64(1); s <= 20; s++ {
 		t.Run(fmt.Sprint(s), func(t *testing.T) {
@@ -443,7 +438,7 @@ func TestBootstrapUnderPartitions(t *testing.T) {
 						c.Machines[i].Start()
 					case i != j:
 						c.Cut(i, j)
-						time.AfterFunc(upTo(rng, 3*time.Second), func() { c.Mend(i, j) })
+						time.AfterFunc(upTo(rng, 3*time.Second), func() { c.Heal(i, j) })
 					}
 				}
 				if !c.AwaitReady(60 * time.Second) {

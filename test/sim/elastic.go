@@ -12,12 +12,11 @@ import (
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
-// elasticTime is how long the cluster may take to be as it should be after nodes came,
-// went, or lost their disks, with faults in between.
+// elasticTime is how long the cluster may take to converge after a membership change or a lost disk.
 const elasticTime = 2 * time.Minute
 
-// Elastic lets nodes come, go, lose their disks and be forgotten under load, in an order
-// and with faults that the seed decides. It is called in a bubble.
+// Elastic adds, wipes, restarts and removes nodes under load, with faults drawn from the seed. It is called in a
+// bubble.
 func Elastic(tb testing.TB, seed uint64, trace bool) {
 	rng := rand.New(rand.NewPCG(seed, 2))
 	c := NewCluster(tb, seed, 3)
@@ -34,16 +33,16 @@ func (c *Cluster) changeMembership(rng *rand.Rand) {
 	defer c.faults.begin()()
 	joined := []*Machine{c.Spare(), c.Spare()}
 	changes := []func() bool{
-		func() bool { return c.welcome(rng, joined[:1]) },
-		func() bool { return c.welcome(rng, joined[1:]) },
+		func() bool { return c.addNodes(rng, joined[:1]) },
+		func() bool { return c.addNodes(rng, joined[1:]) },
 		func() bool { return c.replaceDisk(rng, c.Machines[rng.IntN(3)]) },
 		func() bool { return c.rolling(rng) },
-		func() bool { return c.dismiss(rng, joined[1]) },
+		func() bool { return c.removeNode(rng, joined[1]) },
 		func() bool { return c.replaceDisk(rng, c.Machines[rng.IntN(3)]) },
-		func() bool { return c.dismiss(rng, joined[0]) },
+		func() bool { return c.removeNode(rng, joined[0]) },
 	}
 	if rng.IntN(2) == 0 { // both at once
-		changes = slices.Replace(changes, 0, 2, func() bool { return c.welcome(rng, joined) })
+		changes = slices.Replace(changes, 0, 2, func() bool { return c.addNodes(rng, joined) })
 	}
 	for _, change := range changes {
 		if !change() {
@@ -52,25 +51,25 @@ func (c *Cluster) changeMembership(rng *rand.Rand) {
 	}
 }
 
-// disturbed lets a fault come and go while nodes change, or not.
-func (c *Cluster) disturbed(rng *rand.Rand) {
+// maybeInject usually injects one random fault.
+func (c *Cluster) maybeInject(rng *rand.Rand) {
 	time.Sleep(upTo(rng, 3*time.Second))
 	kinds := []string{"kill", "powercut", "restart", "isolate", "slowdisk", ""}
 	f := Fault{Kind: kinds[rng.IntN(len(kinds))], On: rng.IntN(3), For: 200*time.Millisecond + upTo(rng, 3*time.Second), With: 50 * time.Millisecond}
 	if f.Kind != "" {
-		c.Suffer(f)
+		c.Inject(f)
 	}
 }
 
-func (c *Cluster) welcome(rng *rand.Rand, machines []*Machine) bool {
+func (c *Cluster) addNodes(rng *rand.Rand, machines []*Machine) bool {
 	for _, m := range machines {
 		m.Start()
 	}
-	c.disturbed(rng)
-	return c.awaitShared()
+	c.maybeInject(rng)
+	return c.awaitConverged()
 }
 
-// replaceDisk lets a machine come back with nothing.
+// replaceDisk restarts a machine with an empty disk.
 func (c *Cluster) replaceDisk(rng *rand.Rand, m *Machine) bool {
 	if rng.IntN(2) == 0 {
 		m.Kill()
@@ -80,7 +79,7 @@ func (c *Cluster) replaceDisk(rng *rand.Rand, m *Machine) bool {
 	time.Sleep(upTo(rng, 20*time.Second))
 	m.Wipe()
 	m.Start()
-	return c.awaitShared() // with two replicas of three left, another fault would be one too many
+	return c.awaitConverged() // no extra fault, because only two of three replicas are left
 }
 
 // rolling stops and starts one node after the other.
@@ -89,15 +88,15 @@ func (c *Cluster) rolling(rng *rand.Rand) bool {
 		m.Stop()
 		time.Sleep(upTo(rng, 3*time.Second))
 		m.Start()
-		if !c.awaitShared() {
+		if !c.awaitConverged() {
 			return false
 		}
 	}
 	return true
 }
 
-// dismiss takes a node away for good, drained or not.
-func (c *Cluster) dismiss(rng *rand.Rand, m *Machine) bool {
+// removeNode removes a node from the cluster, after either a drain or a power loss.
+func (c *Cluster) removeNode(rng *rand.Rand, m *Machine) bool {
 	if n := m.Node(); n != nil && rng.IntN(2) == 0 {
 		if err := n.Drain(context.Background()); err != nil {
 			c.failure("%s cannot be drained: %v", m.Name, err)
@@ -107,7 +106,7 @@ func (c *Cluster) dismiss(rng *rand.Rand, m *Machine) bool {
 	} else {
 		m.Crash()
 	}
-	last := "nobody was asked"
+	last := "n1 was not ready"
 	ok := c.Await(30*time.Second, m.Name+" is forgotten", func() bool {
 		n := c.Machines[0].Node()
 		if n == nil {
@@ -120,15 +119,15 @@ func (c *Cluster) dismiss(rng *rand.Rand, m *Machine) bool {
 	if !ok {
 		c.failure("%s is not forgotten: %s", m.Name, last)
 	}
-	c.disturbed(rng)
-	return ok && c.awaitShared()
+	c.maybeInject(rng)
+	return ok && c.awaitConverged()
 }
 
-// awaitShared waits until the nodes that run share all groups, each with its replicas,
-// led where it should be, and nothing is left of others.
-func (c *Cluster) awaitShared() bool {
+// awaitConverged waits until the running nodes are the only members, the replicas are complete and balanced, and every
+// group has its preferred leader.
+func (c *Cluster) awaitConverged() bool {
 	why := ""
-	ok := c.Await(elasticTime, "the nodes share all groups", func() bool {
+	ok := c.Await(elasticTime, "the cluster has converged", func() bool {
 		var running []*control.Status
 		for _, m := range c.all() {
 			if m.running() == nil {
@@ -143,7 +142,7 @@ func (c *Cluster) awaitShared() bool {
 			running = append(running, &s)
 		}
 		for _, s := range running {
-			if why = unshared(s, running, c.groupsPerNode); why != "" {
+			if why = notConverged(s, running, c.groupsPerNode); why != "" {
 				why = s.Name + " sees " + why
 				return false
 			}
@@ -156,7 +155,7 @@ func (c *Cluster) awaitShared() bool {
 	return ok
 }
 
-func unshared(s *control.Status, running []*control.Status, groupsPerNode int) string {
+func notConverged(s *control.Status, running []*control.Status, groupsPerNode int) string {
 	ids := make(map[string]bool)
 	for _, other := range running {
 		ids[other.ID] = true

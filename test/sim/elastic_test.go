@@ -16,8 +16,7 @@ func TestNodesComeAndGo(t *testing.T) {
 	runSeeds(t, *elastics, Elastic)
 }
 
-// A queue gets a group of the size that it asks for, and one that the cluster is too small
-// for grows with it.
+// A queue gets the number of replicas that it requests. If there are too few nodes, its group grows as nodes join.
 func TestQueuesChooseTheirGroupsSize(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		group := func(queue string) control.Group { return groupOf(c.Machines[0], queue) }
@@ -66,7 +65,7 @@ func TestQueuesChooseTheirGroupsSize(t *testing.T) {
 	})
 }
 
-// However a node went, a minute after it is back it leads what it led before.
+// After a stop, a kill or a power loss, a node regains its leaderships within a minute.
 func TestLeadersAreHomeSoonAfterARestart(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		for i, end := range []func(*Machine){(*Machine).Stop, (*Machine).Kill, (*Machine).Crash} {
@@ -74,7 +73,7 @@ func TestLeadersAreHomeSoonAfterARestart(t *testing.T) {
 			end(m)
 			time.Sleep(20 * time.Second)
 			m.Start()
-			if !c.Await(time.Minute, "groups are led where they should be", c.settled) {
+			if !c.Await(time.Minute, "all groups have their preferred leaders", c.settled) {
 				return
 			}
 		}

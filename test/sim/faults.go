@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// Fault is something that is broken for a while.
+// Fault is a temporary failure.
 type Fault struct {
 	Kind string
-	At   time.Duration // after the workload's start
+	At   time.Duration // start time, relative to the schedule
 	For  time.Duration
-	On   int           // machine
-	With time.Duration // how slow
+	On   int           // index of the machine
+	With time.Duration // the added latency, or the clock offset
 }
 
 func (f Fault) String() string {
@@ -25,12 +25,12 @@ func (f Fault) String() string {
 }
 
 type faultKind struct {
-	name   string
-	weight int
-	longly time.Duration // at most
+	name    string
+	weight  int
+	longest time.Duration
 }
 
-// kinds are the faults by how often they are drawn.
+// kinds lists the faults that are drawn at random.
 var kinds = []faultKind{
 	{"kill", 20, 4 * time.Second},
 	{"powercut", 16, 5 * time.Second},
@@ -70,7 +70,7 @@ var kinds = []faultKind{
 // cluster gives up on a node's consumers and transient queues.
 const longFault = 12 * time.Second
 
-// Draw makes a schedule: a few faults within the time of the load. They may overlap.
+// Draw returns random faults that begin within the given period. They may overlap.
 func Draw(rng *rand.Rand, load time.Duration, machines int) []Fault {
 	var faults []Fault
 	at := upTo(rng, 2*time.Second)
@@ -100,10 +100,10 @@ func drawKind(rng *rand.Rand) (kind int) {
 
 func drawFault(rng *rand.Rand, kind int, at time.Duration, machines int) Fault {
 	k := kinds[kind]
-	f := Fault{Kind: k.name, At: at, On: rng.IntN(machines), For: 200*time.Millisecond + upTo(rng, k.longly)}
+	f := Fault{Kind: k.name, At: at, On: rng.IntN(machines), For: 200*time.Millisecond + upTo(rng, k.longest)}
 	switch f.Kind {
 	case "flip":
-		f.On = machines - 1 // damage is mended from a majority that is whole, and the first one's log is read at the end
+		f.On = machines - 1 // repair needs an intact majority, and the first machine's log is replayed at the end
 	case "slowdisk":
 		f.With = 20*time.Millisecond + upTo(rng, 400*time.Millisecond)
 	case "slowlinks":
@@ -116,15 +116,15 @@ func drawFault(rng *rand.Rand, kind int, at time.Duration, machines int) Fault {
 	return f
 }
 
-// Suffer lets one fault come and go.
-func (c *Cluster) Suffer(f Fault) {
+// Inject injects one fault and returns when it has ended.
+func (c *Cluster) Inject(f Fault) {
 	m := c.Machines[f.On]
 	defer c.faults.begin()()
 	f.Kind = strings.TrimPrefix(f.Kind, "long")
-	switch f.Kind { // what may keep a leader from a consumer's node for longer than it waits
+	switch f.Kind { // these faults can make a leader give up on a consumer's node
 	case "isolate", "mute", "deaf", "bridge", "slowlinks", "hang", "eio",
 		"pause", "reject", "rejectout", "rejectin", "rejectbridge", "freeze", "slowbeats", "slowappends", "slowcalls", "overtake":
-		defer c.unreachable.begin(c.touched(f)...)()
+		defer c.unreachable.begin(c.affected(f)...)()
 	}
 	switch f.Kind {
 	case "kill":
@@ -140,11 +140,11 @@ func (c *Cluster) Suffer(f Fault) {
 		time.Sleep(f.For)
 		m.Start()
 	case "isolate":
-		mend := c.Isolate(f.On)
+		heal := c.Isolate(f.On)
 		over := c.isolated.begin(m)
 		time.Sleep(f.For)
 		over()
-		mend()
+		heal()
 	case "bridge", "mute", "deaf":
 		c.oneWay(f)
 	case "reject", "rejectout", "rejectin", "rejectbridge", "proxy":
@@ -176,7 +176,7 @@ func (c *Cluster) Suffer(f Fault) {
 		time.Sleep(f.For)
 		m.SlowDisk(syncTime)
 	case "hang", "eio":
-		c.dying(m, f)
+		c.failDisk(m, f)
 	case "slowlinks":
 		c.logger.Info("-- links are slow", "node", m.Name, "latency", f.With)
 		c.delay(m, f.With)
@@ -199,22 +199,22 @@ func (c *Cluster) Suffer(f Fault) {
 			time.Sleep(f.For / 8)
 		}
 	default:
-		c.many(f)
+		c.haltSeveral(f)
 	}
 }
 
-// touched are the machines whose links a fault concerns.
-func (c *Cluster) touched(f Fault) []*Machine {
+// affected returns the machines whose links a fault affects.
+func (c *Cluster) affected(f Fault) []*Machine {
 	if strings.HasSuffix(f.Kind, "bridge") {
 		return []*Machine{c.Machines[f.On], c.Machines[c.other(f.On)]}
 	}
 	return []*Machine{c.Machines[f.On]}
 }
 
-// other is the other end of a bridge.
+// other returns the machine that a bridge fault separates from machine i.
 func (c *Cluster) other(i int) int { return (i + 1) % len(c.Machines) }
 
-// oneWay cuts single links: between two machines, or all one way.
+// oneWay cuts a machine's outbound links, its inbound links, or both directions to one peer.
 func (c *Cluster) oneWay(f Fault) {
 	c.logger.Info("-- "+f.Kind, "node", c.Machines[f.On].Name)
 	var links []link
@@ -232,7 +232,7 @@ func (c *Cluster) oneWay(f Fault) {
 	time.Sleep(f.For)
 	c.logger.Info("-- no more "+f.Kind, "node", c.Machines[f.On].Name)
 	for _, l := range links {
-		c.Mend(l.from, l.to)
+		c.Heal(l.from, l.to)
 	}
 }
 
@@ -240,24 +240,24 @@ func (c *Cluster) oneWay(f Fault) {
 // longer than any freeze, which the process must survive.
 const scheduleStallTimeout = 10 * time.Second
 
-// dyingTime is what a process may take to end when its disk hangs or fails.
-const dyingTime = scheduleStallTimeout + 5*time.Second
+// diskExitTime is how long a process may take to exit after its disk hangs or fails.
+const diskExitTime = scheduleStallTimeout + 5*time.Second
 
-// dying lets a disk hang or fail: the process must end by itself. It notices by what
-// it writes: one that is cut off too may have nothing to write.
-func (c *Cluster) dying(m *Machine, f Fault) {
+// failDisk makes a disk hang or fail, and requires the process to exit. Overlapping faults excuse it, because an isolated
+// node may have nothing to write.
+func (c *Cluster) failDisk(m *Machine, f Fault) {
 	began := time.Now()
 	ended := m.BreakDisk(f.Kind == "hang")
 	if ended == nil {
 		return
 	}
-	timer := time.NewTimer(dyingTime)
+	timer := time.NewTimer(diskExitTime)
 	defer timer.Stop()
 	select {
 	case <-ended:
 	case <-timer.C:
 		if c.faults.count(nil, time.Now(), began) <= 1 {
-			c.failure("%s still runs %v after its disk broke (%s)", m.Name, dyingTime, f.Kind)
+			c.failure("%s still runs %v after its disk broke (%s)", m.Name, diskExitTime, f.Kind)
 		}
 		m.Kill()
 	}
@@ -265,8 +265,8 @@ func (c *Cluster) dying(m *Machine, f Fault) {
 	m.Start()
 }
 
-// many hits several machines at once.
-func (c *Cluster) many(f Fault) {
+// haltSeveral kills several machines at once, or cuts their power.
+func (c *Cluster) haltSeveral(f Fault) {
 	n := len(c.Machines)
 	hit := c.Machines
 	if f.Kind == "killtwo" || f.Kind == "cuttwo" {
@@ -279,7 +279,7 @@ func (c *Cluster) many(f Fault) {
 			m.Kill()
 		}
 	}
-	for i := range hit { // back one after another, in any order
+	for i := range hit {
 		time.Sleep(f.For / time.Duration(n))
 		hit[(i+f.On)%len(hit)].Start()
 	}

@@ -126,8 +126,8 @@ func TestJMSCommitWithAnUnknownResult(t *testing.T) {
 		if got := j.Detached(); got != wire10.InternalError {
 			t.Fatalf("the coordinator was detached with %q", got)
 		}
-		c.Mend(1, 0)
-		c.Mend(2, 0)
+		c.Heal(1, 0)
+		c.Heal(2, 0)
 		time.Sleep(15 * time.Second)
 		j.Conn.Close()
 

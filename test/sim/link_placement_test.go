@@ -48,7 +48,7 @@ func TestShovelsMoveWithFailuresAndMaintenance(t *testing.T) {
 		awaitLinks(t, first, 5*time.Second, map[string]int{running(first): 2, running(third): 1})
 		c.change(first, "DELETE", "/api/warren/nodes/"+second.Name+"/maintenance", "")
 
-		mend := c.Isolate(2)
+		heal := c.Isolate(2)
 		// The node's lease lasts up to 1 s. It fences its shovel FenceAfter later, and the shovel then has 2 s to stop.
 		time.Sleep(time.Second + workerstate.FenceAfter + 2*time.Second)
 		awaitLinks(t, third, 0, map[string]int{first.Name + " starting": 2, third.Name + " starting": 1})
@@ -60,7 +60,7 @@ func TestShovelsMoveWithFailuresAndMaintenance(t *testing.T) {
 			}
 		}
 		awaitLinks(t, first, 30*time.Second, map[string]int{running(first): 2, running(second): 1})
-		mend()
+		heal()
 		awaitLinks(t, first, time.Minute, map[string]int{running(first): 1, running(second): 1, running(third): 1})
 
 		third.Kill()

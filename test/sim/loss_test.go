@@ -24,8 +24,8 @@ func groupOf(m *Machine, queue string) (found control.Group) {
 	return found
 }
 
-// The only replica of a queue goes with its node's disk. When the node is back the queue is usable again, empty,
-// also by clients that used it before.
+// A queue's only replica is lost with its disk. When the node returns, the queue is empty and usable, even by existing
+// clients.
 func TestAQueueWhoseOnlyReplicaIsLostGoesOn(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		s := c.Connect("setup", c.Machines[2])
@@ -38,19 +38,19 @@ func TestAQueueWhoseOnlyReplicaIsLostGoesOn(t *testing.T) {
 		p.AwaitConfirms(5 * time.Second)
 		k.Deliveries(3, 5*time.Second)
 		c.Machines[2].Kill()
-		p.PublishTo("single", "10") // it waits for the group, which is back before it would be refused
+		p.PublishTo("single", "10") // the group returns before this publish times out
 		time.Sleep(15 * time.Second)
 		c.Machines[2].Wipe()
 		c.Machines[2].Start()
 		p.AwaitConfirms(2 * time.Minute)
 		p.PublishTo("single", numbers(11, 15)...)
 		p.AwaitConfirms(5 * time.Second)
-		k.Ack() // of what is lost: it must settle nothing else
+		k.Ack() // acknowledging lost messages must not settle new ones
 		if got := k.Deliveries(6, 10*time.Second); got != "1 2 3 10 11 12" {
 			t.Errorf("the consumer has %q", got)
 		}
 		k.Abort()
-		time.Sleep(time.Second) // until what it held is back
+		time.Sleep(time.Second) // until the consumer's messages are requeued
 		other := c.Connect("other", c.Machines[0])
 		other.Must(&wire.BasicConsume{Queue: "single", ConsumerTag: "c"})
 		if got := other.Deliveries(6, 10*time.Second); got != "10* 11* 12* 13 14 15" {
@@ -59,15 +59,15 @@ func TestAQueueWhoseOnlyReplicaIsLostGoesOn(t *testing.T) {
 	})
 }
 
-// Most replicas of a queue are lost, and the cluster is not. An operator has the queue go on with the one that is
-// left; the others come back after all, and are filled by it.
+// A queue loses its majority, but the cluster does not. An operator forces recovery from the surviving replica. The
+// lost nodes then return and resynchronize from it.
 func TestQueuesGoOnWithWhatIsLeft(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		joined := []*Machine{c.Spare(), c.Spare()}
 		for _, m := range joined {
 			m.Start()
 		}
-		if !c.awaitShared() {
+		if !c.awaitConverged() {
 			return
 		}
 		durable(c, "q", 0)
@@ -106,7 +106,7 @@ func TestQueuesGoOnWithWhatIsLeft(t *testing.T) {
 		for _, m := range lost {
 			m.Start()
 		}
-		if !c.awaitShared() {
+		if !c.awaitConverged() {
 			return
 		}
 		p.PublishTo("q", "26")
@@ -121,8 +121,8 @@ func TestQueuesGoOnWithWhatIsLeft(t *testing.T) {
 	})
 }
 
-// What a node has of the definitions is damaged. The others fill it, so that it can stand in for one of them, also after
-// another start, and its queues' messages are where they were.
+// A node with corrupt metadata resynchronizes from its peers and keeps its messages. It then counts toward the
+// majority, even after another restart.
 func TestANodeWithDamagedDefinitionsIsFilled(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 2)
@@ -130,26 +130,26 @@ func TestANodeWithDamagedDefinitionsIsFilled(t *testing.T) {
 		p.PublishTo("q", numbers(1, 20)...)
 		p.AwaitConfirms(5 * time.Second)
 		p.Abort()
-		damaged := c.Machines[2]
-		damaged.Kill()
-		damaged.damage()
+		metaCorrupt := c.Machines[2]
+		metaCorrupt.Kill()
+		metaCorrupt.corruptMeta()
 		for range 2 {
-			damaged.Start()
-			if !c.awaitShared() {
+			metaCorrupt.Start()
+			if !c.awaitConverged() {
 				return
 			}
-			if voters := damaged.Node().Status().Meta.Voters; len(voters) != 3 {
+			if voters := metaCorrupt.Node().Status().Meta.Voters; len(voters) != 3 {
 				t.Errorf("voters are %v", voters)
 			}
-			damaged.Kill()
+			metaCorrupt.Kill()
 		}
-		damaged.Start()
-		if !c.awaitShared() {
+		metaCorrupt.Start()
+		if !c.awaitConverged() {
 			return
 		}
 		c.Machines[0].Crash()
 		time.Sleep(10 * time.Second)
-		k := c.Connect("k", damaged)
+		k := c.Connect("k", metaCorrupt)
 		k.Must(&wire.QueueDeclare{Queue: "another", Durable: true}, &wire.BasicConsume{Queue: "q", ConsumerTag: "c"})
 		if got, want := k.Deliveries(20, 10*time.Second), strings.Join(numbers(1, 20), " "); got != want {
 			t.Errorf("the queue has %s\nwant %s", got, want)
@@ -157,7 +157,7 @@ func TestANodeWithDamagedDefinitionsIsFilled(t *testing.T) {
 	})
 }
 
-// Two of three nodes are lost for good. The third goes on alone, with what it has, and others join it.
+// Two of three nodes are lost permanently. The third recovers alone with its data, and new nodes join it.
 func TestANodeGoesOnAlone(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 1)
@@ -169,12 +169,12 @@ func TestANodeGoesOnAlone(t *testing.T) {
 		if err := left.Node().StandAlone(t.Context()); err == nil {
 			t.Fatal("it goes on alone though the others are there")
 		}
-		time.Sleep(5 * time.Second) // until it knows that all is committed
+		time.Sleep(5 * time.Second) // until the survivor has learned the commit index
 		c.Machines[1].Crash()
 		c.Machines[2].Crash()
 		time.Sleep(30 * time.Second)
 		process := left.running()
-		process.doomed.Store(true)
+		process.exitExpected.Store(true)
 		if err := left.Node().StandAlone(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -198,7 +198,7 @@ func TestANodeGoesOnAlone(t *testing.T) {
 			m.Wipe()
 			m.Start()
 		}
-		if !c.awaitShared() {
+		if !c.awaitConverged() {
 			return
 		}
 		k := c.Connect("k", c.Machines[2])

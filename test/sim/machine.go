@@ -27,40 +27,40 @@ import (
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
-// errDead is what a process that has ended meets everywhere.
+// errDead is returned by the network calls of a killed process.
 var errDead = errors.New("the process has ended")
 
-// Machine is where a node's processes run, one after another.
+// Machine is a simulated host, which runs one node process at a time.
 type Machine struct {
 	c    *Cluster
 	Name string
 	host string
 
-	joins bool // a cluster that is there
+	joins bool // joins an existing cluster instead of forming one
 
 	clockOffset atomic.Int64 // see SetClock
 
-	mu      sync.Mutex
-	disk    *disk
-	process *process // nil while none runs
-	dark    bool     // without power since the last process
-	sync    time.Duration
+	mu        sync.Mutex
+	disk      *disk
+	process   *process // nil while none runs
+	powerLoss bool     // the last process ended in a power loss
+	sync      time.Duration
 }
 
-// process is one life of a node.
+// process is one run of a node, from start to exit.
 type process struct {
-	machine  *Machine
-	files    *memfs.FS
-	writes   writes
-	gossip   *memnet.Transport
-	cancel   context.CancelFunc
-	dead     atomic.Bool // it has no network
-	detached atomic.Bool // set with the disk's lock held: it has no part in what is kept
-	doomed   atomic.Bool // its end is wanted
-	ready    chan struct{}
-	ended    chan struct{} // node.Run has returned
-	err      error         // why
-	node     *node.Node    // once ready
+	machine      *Machine
+	files        *memfs.FS
+	writes       writes
+	gossip       *memnet.Transport
+	cancel       context.CancelFunc
+	dead         atomic.Bool // disconnected from the network
+	detached     atomic.Bool // disconnected from the disk; set under the disk's lock
+	exitExpected atomic.Bool // an exit is expected
+	ready        chan struct{}
+	ended        chan struct{} // node.Run has returned
+	err          error         // the result of node.Run
+	node         *node.Node    // set before ready is closed
 }
 
 // Start starts the node's process.
@@ -70,9 +70,9 @@ func (m *Machine) Start() {
 	if m.process != nil {
 		return
 	}
-	if m.dark {
+	if m.powerLoss {
 		m.c.network.Return(m.host)
-		m.dark = false
+		m.powerLoss = false
 	}
 	m.disk.mu.Lock()
 	m.disk.epoch++
@@ -94,66 +94,64 @@ func (m *Machine) Start() {
 	m.c.running.Go(func() {
 		p.err = node.Run(ctx, m.config(p))
 		close(p.ended)
-		if !p.doomed.Load() {
+		if !p.exitExpected.Load() {
 			m.c.failure("%s: the process ended by itself: %v", m.Name, p.err)
 		}
 		m.end(p, false)
 	})
 }
 
-// Kill ends the process as kill -9 does: the machine resets its connections, and
-// what was written and not synced stays.
+// Kill imitates kill -9. Connections are reset, and unsynced writes survive.
 func (m *Machine) Kill() {
 	if p := m.running(); p != nil {
 		m.c.logger.Info("-- kill", "node", m.Name)
-		p.doomed.Store(true)
+		p.exitExpected.Store(true)
 		m.end(p, false)
 	}
 }
 
-// Crash is a power cut: nobody is told, and what was not synced may be lost.
+// Crash imitates a power loss. Peers get no reset, and unsynced writes may be lost.
 func (m *Machine) Crash() {
 	if p := m.running(); p != nil {
 		m.c.logger.Info("-- power cut", "node", m.Name)
-		p.doomed.Store(true)
+		p.exitExpected.Store(true)
 		m.end(p, true)
 	}
 }
 
-// Stop ends the process in order, and waits for that.
+// Stop shuts the node down gracefully and waits for it.
 func (m *Machine) Stop() {
 	if p := m.running(); p != nil {
 		m.c.logger.Info("-- stop", "node", m.Name)
-		p.doomed.Store(true)
+		p.exitExpected.Store(true)
 		p.cancel()
 		<-p.ended
 		m.end(p, false)
 	}
 }
 
-// end takes everything from a process: from this instant on it is as if it did not
-// run. What is left of it goes on with a disk of its own and nobody to talk to. The
-// network goes first, so that nobody hears of what the disk has not kept.
-func (m *Machine) end(p *process, dark bool) {
+// end disconnects a process from the network and the disk. Its goroutines wind down on a private copy of the disk. The
+// network goes first, so that no peer learns of a write that the disk lacks.
+func (m *Machine) end(p *process, powerLoss bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.process != p {
 		return
 	}
 	m.process = nil
-	m.dark = dark
+	m.powerLoss = powerLoss
 	p.dead.Store(true)
-	if dark {
+	if powerLoss {
 		m.c.network.Vanish(m.host)
 		p.gossip.Crash()
 	} else if err := p.gossip.Shutdown(); err != nil {
 		m.c.failure("%s: gossip: %v", m.Name, err)
 	}
-	m.c.network.Kill(m.host) // in the dark it is felt when the machine is back
+	m.c.network.Kill(m.host) // after a power loss, peers see the reset only when the machine returns
 	m.disk.mu.Lock()
 	defer m.disk.mu.Unlock()
 	p.detached.Store(true)
-	if dark {
+	if powerLoss {
 		m.disk.files = p.files.Fork()
 	} else {
 		m.disk.files = p.files.Clone()
@@ -164,7 +162,7 @@ func (m *Machine) end(p *process, dark bool) {
 	p.cancel()
 }
 
-// Wipe gives a machine whose node does not run an empty disk.
+// Wipe gives a stopped machine an empty disk.
 func (m *Machine) Wipe() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -178,7 +176,7 @@ func (m *Machine) running() *process {
 	return m.process
 }
 
-// Node is the running node, nil while it does not serve.
+// Node returns the running node, or nil if it is not ready.
 func (m *Machine) Node() *node.Node {
 	p := m.running()
 	if p == nil {
@@ -200,8 +198,7 @@ func (m *Machine) SlowDisk(d time.Duration) {
 	m.disk.files.Slow(d)
 }
 
-// flip changes a bit of the log somewhere, but not in what was written last, where it may seem never to have
-// been written whole.
+// flip changes a random bit of the log. It avoids the tail, where corruption looks like a torn write.
 func (m *Machine) flip(rng *rand.Rand) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -224,15 +221,15 @@ func (m *Machine) flip(rng *rand.Rand) {
 	}
 }
 
-// damage has the next process find the cluster's definitions, and the votes on them, damaged.
-func (m *Machine) damage() {
+// corruptMeta makes the next process find the meta group's log and hard state corrupt.
+func (m *Machine) corruptMeta() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.c.logger.Info("-- the definitions are damaged", "node", m.Name)
-	m.disk.damaged = true
+	m.disk.metaCorrupt = true
 }
 
-// fill leaves no room on the disk for anything new, or gives it back.
+// fill makes the disk full, or frees it again.
 func (m *Machine) fill(full bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -243,14 +240,13 @@ func (m *Machine) fill(full bool) {
 	m.disk.files.Limit(room)
 }
 
-// BreakDisk makes the disk hang, or fail whatever is to be written, until the
-// process has ended, which it has to see to itself.
+// BreakDisk makes all writes hang or fail until the process exits, which it must do by itself.
 func (m *Machine) BreakDisk(hang bool) (ended <-chan struct{}) {
 	p := m.running()
 	if p == nil {
 		return nil
 	}
-	p.doomed.Store(true)
+	p.exitExpected.Store(true)
 	if hang {
 		m.c.logger.Info("-- disk hangs", "node", m.Name)
 		p.files.Hang()
@@ -262,7 +258,6 @@ func (m *Machine) BreakDisk(hang bool) (ended <-chan struct{}) {
 	return p.ended
 }
 
-// config is what the node is told.
 func (m *Machine) config(p *process) node.Config {
 	cfg := node.Config{
 		Name: m.Name, DataDir: "/data", Listen: m.host + amqpPort, Gossip: m.host + gossipPort, Peer: m.host + peerPort,
@@ -278,7 +273,7 @@ func (m *Machine) config(p *process) node.Config {
 			Gossip:   p.gossip,
 			MetaStores: func(dir string) (meta.Stores, io.Closer, error) {
 				name := path.Base(dir)
-				if name == "meta" && m.disk.damaged {
+				if name == "meta" && m.disk.metaCorrupt {
 					return meta.Stores{}, nil, meta.ErrCorrupt
 				}
 				s := p.store(name)
@@ -297,7 +292,7 @@ func (m *Machine) config(p *process) node.Config {
 			SnapshotLimits: m.c.limits,
 			WallClock:      m.wallClock,
 			NoControl:      true,
-			Resources:      func(...string) alarm.Resources { return roomy{} },
+			Resources:      func(...string) alarm.Resources { return ampleResources{} },
 		},
 	}
 	if slices.Contains(m.c.protocols, workload.STOMP) {
@@ -324,11 +319,11 @@ func (m *Machine) config(p *process) node.Config {
 	return cfg
 }
 
-// roomy is a machine that is never short.
-type roomy struct{}
+// ampleResources reports ample memory and disk space.
+type ampleResources struct{}
 
-func (roomy) Memory() (used, total uint64, err error) { return 1 << 20, 1 << 30, nil }
-func (roomy) DiskFree() (uint64, error)               { return 1 << 40, nil }
+func (ampleResources) Memory() (used, total uint64, err error) { return 1 << 20, 1 << 30, nil }
+func (ampleResources) DiskFree() (uint64, error)               { return 1 << 40, nil }
 
 func (p *process) group(id uint64) *store { return p.store(fmt.Sprint("group ", id)) }
 

@@ -10,13 +10,13 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// api asks a node's HTTP API as its operator does.
+// api calls a node's HTTP API, requires status 200, and decodes the response.
 func (s *Script) api(m *Machine, method, path, body string, answer any) {
 	s.tb.Helper()
 	mustCall(s.tb, m, method, path, body, http.StatusOK, answer)
 }
 
-// browsed are a queue's messages as a node shows them, page by page.
+// browsed lists a queue's messages through a node, page by page.
 func (s *Script) browsed(m *Machine, queue string) string {
 	s.tb.Helper()
 	var list []string
@@ -46,8 +46,8 @@ func mark(redelivered bool) string {
 	return ""
 }
 
-// Queues of all kinds are looked into, and single messages operated, through any node: what
-// consumers have and get is as if nobody had looked.
+// Browsing and single-message operations work for every queue type and through any node. Browsing does not affect
+// consumers.
 func TestSingleMessagesThroughAnyNode(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		here, there := c.Machines[0], c.Machines[2]
@@ -96,7 +96,6 @@ func TestSingleMessagesThroughAnyNode(t *testing.T) {
 	})
 }
 
-// A delayed message is seen where it waits, and let go before its time.
 func TestADelayedMessageIsLetGo(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		here, there := c.Machines[0], c.Machines[1]
@@ -106,31 +105,31 @@ func TestADelayedMessageIsLetGo(t *testing.T) {
 			&wire.QueueBind{Queue: "q", Exchange: "later"})
 		var routed, done map[string]any
 		s.api(here, "POST", "/api/exchanges/%2F/later/publish", `{"routing_key":"","payload":"x","payload_encoding":"string","properties":{"headers":{"x-delay":3600000}}}`, &routed)
-		var kept struct {
+		var delayed struct {
 			Messages []struct {
 				Number  int64
 				Expires int64 `json:"expires_at"`
 			}
 		}
-		s.api(there, "GET", "/api/warren/exchanges/%2F/later/messages", "", &kept)
-		if len(kept.Messages) != 1 || time.Until(time.UnixMilli(kept.Messages[0].Expires)).Round(time.Minute) != time.Hour {
-			t.Fatalf("%v: the exchange keeps %+v", routed, kept)
+		s.api(there, "GET", "/api/warren/exchanges/%2F/later/messages", "", &delayed)
+		if len(delayed.Messages) != 1 || time.Until(time.UnixMilli(delayed.Messages[0].Expires)).Round(time.Minute) != time.Hour {
+			t.Fatalf("%v: the exchange keeps %+v", routed, delayed)
 		}
-		s.api(there, "POST", "/api/warren/exchanges/%2F/later/messages/requeue", fmt.Sprintf(`{"numbers":[%d]}`, kept.Messages[0].Number), &done)
+		s.api(there, "POST", "/api/warren/exchanges/%2F/later/messages/requeue", fmt.Sprintf(`{"numbers":[%d]}`, delayed.Messages[0].Number), &done)
 		if got := s.browsed(there, "q"); got != "x" {
 			t.Errorf("%v: the queue has %q", done, got)
 		}
 	})
 }
 
-// A message waits for its time though its leader ends meanwhile, and then all nodes do: it comes
-// once, when it is due. What an exchange keeps of its history is there for later bindings, too.
+// A delayed message arrives once and on time, although its leader and then all nodes fail. An exchange's recent history
+// also survives, for later bindings.
 func TestADelayedMessageOutlivesItsNodes(t *testing.T) {
 	for name, end := range map[string]func(*Machine){"kill": (*Machine).Kill, "power cut": (*Machine).Crash} {
 		t.Run(name, func(t *testing.T) {
 			directed(t, func(t *testing.T, c *Cluster) {
 				const delay = 2 * time.Minute
-				s := c.Connect("s", c.Machines[1]) // who leads what is declared here
+				s := c.Connect("s", c.Machines[1]) // this node leads the queues declared below
 				s.Must(&wire.QueueDeclare{Queue: "q", Durable: true}, &wire.QueueDeclare{Queue: "late", Durable: true},
 					&wire.ExchangeDeclare{Exchange: "later", Type: "x-delayed-message", Durable: true, Arguments: wire.Table{"x-delayed-type": "fanout"}},
 					&wire.ExchangeDeclare{Exchange: "past", Type: "x-recent-history", Durable: true},
@@ -162,7 +161,7 @@ func TestADelayedMessageOutlivesItsNodes(t *testing.T) {
 				}
 				k.Must(&wire.QueueBind{Queue: "late", Exchange: "past"}, &wire.BasicConsume{Queue: "late", ConsumerTag: "late"})
 				k.Deliveries(2, 10*time.Second)
-				time.Sleep(delay) // for what comes twice
+				time.Sleep(delay) // wait for any duplicate
 				if got := k.Deliveries(2, 0); got != "x x" {
 					t.Errorf("all in all %q came, want one of each exchange", got)
 				}

@@ -204,14 +204,14 @@ func TestMQTTAcrossNodes(t *testing.T) {
 		heal()
 		time.Sleep(10 * time.Second)
 		leader = c.Leads(mqttstate.QueueName("c"))
-		doomed := connectMQTT(t, c, leader, mc.Clean(""), "CONNACK")
-		doomed.exchange(mc.Subscribe("a", 0), "SUBACK #1 0x00")
+		exitExpected := connectMQTT(t, c, leader, mc.Clean(""), "CONNACK")
+		exitExpected.exchange(mc.Subscribe("a", 0), "SUBACK #1 0x00")
 		c.Machines[leader].Crash()
 		publisher.exchange(mc.Publish(2, "a", "3", 1), "PUBACK #2") // although a subscriber is gone with its node
 		third.exchange(nil, "PUBLISH #4 a=3 q1")
 		c.Machines[leader].Start()
 		c.AwaitReady(time.Minute)
-		for _, s := range []mqttScript{watcher, first, second, third, publisher, doomed} {
+		for _, s := range []mqttScript{watcher, first, second, third, publisher, exitExpected} {
 			s.Close()
 		}
 	}, withMQTT)

@@ -28,7 +28,7 @@ func TestServiceContinuesInAPartialPartition(t *testing.T) {
 				far.PublishTo("exclusive", "2")
 				far.AwaitConfirms(time.Second)
 				for _, cut := range cuts {
-					c.Mend(cut[0], cut[1])
+					c.Heal(cut[0], cut[1])
 				}
 				time.Sleep(20 * time.Second) // the direct path is in use again
 				far.PublishTo("durable", "3")

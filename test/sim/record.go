@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// recordLines is how much of what the nodes say is kept for a failure.
+// recordLines is the number of log lines kept for a failure report.
 const recordLines = 4000
 
 // record keeps the last lines of all logs, by virtual time.

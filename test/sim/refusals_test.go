@@ -66,7 +66,7 @@ func TestConfirmsResumeAtOnceAfterAKill(t *testing.T) {
 				t.Errorf("confirmed %v after %s was killed", took, victim.Name)
 			}
 			victim.Start()
-			if !c.AwaitReady(time.Minute) || !c.Await(time.Minute, "groups are led where they should be", c.settled) {
+			if !c.AwaitReady(time.Minute) || !c.Await(time.Minute, "all groups have their preferred leaders", c.settled) {
 				return
 			}
 		}

@@ -122,8 +122,8 @@ func inCluster(t *testing.T, size int, f func(c *Cluster)) {
 	if !c.AwaitReady(time.Minute) {
 		t.FailNow()
 	}
-	time.Sleep(5 * time.Second) // until there are all groups
-	if !c.Await(30*time.Second, "groups are led where they should be", c.settled) {
+	time.Sleep(5 * time.Second) // until all groups exist
+	if !c.Await(30*time.Second, "all groups have their preferred leaders", c.settled) {
 		t.FailNow()
 	}
 	f(c)
@@ -210,7 +210,7 @@ func TestEveryKindOfMessageIsRestoredIntoClustersOfOtherSizes(t *testing.T) {
 				t.Errorf("work delivered %q", got)
 			}
 			k.PublishTo("s", "4")
-			if got := reads(c, "reader", c.Machines[0], int64(3), 9).Deliveries(1, time.Second); got != "4" {
+			if got := readStream(c, "reader", c.Machines[0], int64(3), 9).Deliveries(1, time.Second); got != "4" {
 				t.Errorf("offset 3 of the stream is %q", got)
 			}
 			device := connectMQTT(t, c, 1, mc.Persistent("device"), "CONNACK present")

@@ -77,7 +77,7 @@ func inRandomCluster(t *testing.T, rng *rand.Rand, f func(restoreNode, roundtrip
 		c.limits = shortLogs
 	}
 	c.Start()
-	if c.AwaitReady(time.Minute) && (size == 1 || c.awaitShared()) {
+	if c.AwaitReady(time.Minute) && (size == 1 || c.awaitConverged()) {
 		host := c.Machines[rng.IntN(size)].host
 		f(restoreNode{m: c.Machines[rng.IntN(size)]}, roundtrip.Broker{VHost: "shop", Dial: c.network.Dialer("clients"),
 			AMQP: host + amqpPort, MQTT: host + mqttPort, HTTP: host + ":" + workload.HTTPPort, Quiet: 100 * time.Millisecond})

@@ -26,26 +26,26 @@ func Schedule(tb testing.TB, seed uint64, trace bool) {
 	}
 	faults := Draw(rng, scheduleTime, len(c.Machines))
 	summary := c.campaign(seed, func(ctx context.Context, k *campaign) {
-		k.replayLogs = c.limits == wholeLogs
+		k.replayLogs = c.limits == completeLogs
 		k.startRawClients(ctx, rng)
 		end := time.Now().Add(scheduleTime)
-		c.SufferAll(faults)
+		c.InjectAll(faults)
 		time.Sleep(time.Until(end))
 		c.AwaitReady(30 * time.Second)
 	})
 	c.report(seed, fmt.Sprintf("%s, faults %v", summary, faults), trace)
 }
 
-// SufferAll lets all faults come and go.
-func (c *Cluster) SufferAll(faults []Fault) {
+// InjectAll injects each fault at its time, and returns when all have ended.
+func (c *Cluster) InjectAll(faults []Fault) {
 	began := time.Now()
 	var under sync.WaitGroup
 	for _, f := range faults {
 		time.Sleep(f.At - time.Since(began))
-		under.Go(func() { c.Suffer(f) })
+		under.Go(func() { c.Inject(f) })
 	}
 	under.Wait()
 	for _, m := range c.Machines {
-		m.Start() // a fault may have come in the way of another's end
+		m.Start() // overlapping faults can leave a machine stopped
 	}
 }

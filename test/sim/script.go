@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Script is a client that a directed test leads by hand.
+// Script is a client that a test drives step by step.
 type Script struct {
 	*Client
 	tb testing.TB
@@ -62,7 +62,7 @@ func (s *Script) confirmed(tag uint64, multiple, ack bool) {
 	}
 }
 
-// Must calls and fails the test when the broker does not answer with it.
+// Must calls the methods in order and fails the test on an error.
 func (s *Script) Must(ms ...wire.Method) {
 	s.tb.Helper()
 	if err := s.CallAll(ms...); err != nil {
@@ -110,8 +110,7 @@ func (s *Script) AwaitConfirms(within time.Duration) time.Duration {
 	return time.Since(began)
 }
 
-// Deliveries waits until there are n and returns all as a line: bodies, with a star
-// for the redelivered flag.
+// Deliveries waits for n deliveries and returns all bodies, separated by spaces. An asterisk marks a redelivery.
 func (s *Script) Deliveries(n int, within time.Duration) string {
 	began := time.Now()
 	for {
@@ -143,7 +142,7 @@ func (s *Script) Ack() {
 	}
 }
 
-// numbers are bodies from first to last.
+// numbers returns the numbers from first to last as message bodies.
 func numbers(first, last int) (list []string) {
 	for i := first; i <= last; i++ {
 		list = append(list, fmt.Sprint(i))
@@ -151,7 +150,7 @@ func numbers(first, last int) (list []string) {
 	return list
 }
 
-// Leads finds the machine that leads a queue, as another one sees it.
+// Leads waits until a queue has a running leader, and returns the index of its machine.
 func (c *Cluster) Leads(queue string) (leads int) {
 	c.tb.Helper()
 	leads = -1
@@ -171,7 +170,7 @@ func (c *Cluster) Leads(queue string) (leads int) {
 		return false
 	})
 	if leads < 0 {
-		c.tb.Fatalf("nobody leads %s", queue)
+		c.tb.Fatalf("%s has no leader", queue)
 	}
 	return leads
 }

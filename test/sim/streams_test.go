@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// reads consumes a stream.
-func reads(c *Cluster, host string, m *Machine, from any, prefetch uint16) *Script {
+// readStream consumes a stream.
+func readStream(c *Cluster, host string, m *Machine, from any, prefetch uint16) *Script {
 	c.tb.Helper()
 	k := c.Connect(host, m)
 	k.Must(&wire.BasicQos{PrefetchCount: prefetch},
@@ -17,9 +17,8 @@ func reads(c *Cluster, host string, m *Machine, from any, prefetch uint16) *Scri
 	return k
 }
 
-// The leader of a stream ends while it is written and read: whoever reads, wherever, goes
-// on without a gap, in order and with nothing twice; and what is confirmed is still there
-// under its offset when all have lost their power.
+// A stream's leader fails under load. Readers on every node continue in order, without gaps or duplicates. Confirmed
+// messages keep their offsets after all nodes lose power.
 func TestStreamsOutliveTheirLeader(t *testing.T) {
 	const n = 400
 	all := strings.Join(numbers(1, n), " ")
@@ -32,9 +31,9 @@ func TestStreamsOutliveTheirLeader(t *testing.T) {
 				if leads := c.Leads("s"); leads != 1 {
 					t.Fatalf("the stream is led by n%d, declared through n2", leads+1)
 				}
-				eager := reads(c, "eager", c.Machines[0], "next", 1000)
-				slow := reads(c, "slow", c.Machines[2], "first", 10)
-				waiting := reads(c, "waiting", c.Machines[2], int64(n/2), 1000) // for what comes after the change
+				eager := readStream(c, "eager", c.Machines[0], "next", 1000)
+				slow := readStream(c, "slow", c.Machines[2], "first", 10)
+				waiting := readStream(c, "waiting", c.Machines[2], int64(n/2), 1000) // this offset is written after the failover
 				p := c.Publisher("p", c.Machines[0])
 				answered := 0
 				for i, body := range numbers(1, n) {
@@ -82,7 +81,7 @@ func TestStreamsOutliveTheirLeader(t *testing.T) {
 					return
 				}
 				for _, m := range c.Machines {
-					if got := reads(c, "again-"+m.Name, m, int64(n-10), 1000).Deliveries(10, 30*time.Second); got != strings.Join(numbers(n-9, n), " ") {
+					if got := readStream(c, "again-"+m.Name, m, int64(n-10), 1000).Deliveries(10, 30*time.Second); got != strings.Join(numbers(n-9, n), " ") {
 						t.Errorf("after all were dark %s reads %s", m.Name, got)
 					}
 				}

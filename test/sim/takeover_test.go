@@ -29,14 +29,14 @@ func TestDeliveriesResumeAfterASilentFailure(t *testing.T) {
 // n3 has been through a long partition too, so the meta group had given it up once.
 func TestReturningLeaderWaitsForEveryNode(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
-		mend := c.Isolate(2)
+		heal := c.Isolate(2)
 		time.Sleep(20 * time.Second)
-		mend()
+		heal()
 		time.Sleep(10 * time.Second)
 		active, standby := singleActive(c, 0, 2, 1)
-		mend = c.Isolate(0)
+		heal = c.Isolate(0)
 		time.Sleep(14 * time.Second)
-		mend()
+		heal()
 		time.Sleep(15 * time.Second)
 		if leads := c.Leads("q"); leads != 0 {
 			t.Fatalf("n%d leads, want n1", leads+1)

@@ -126,7 +126,7 @@ func TestTransfersWithNodesKilledDuringTheCommit(t *testing.T) {
 						m.Start()
 					}
 					c.AwaitReady(time.Minute)
-					c.Await(time.Minute, "groups are led where they should be", c.settled)
+					c.Await(time.Minute, "all groups have their preferred leaders", c.settled)
 					time.Sleep(5 * time.Second)
 				}
 				for s := beginTransfer(c, c.Machines[0]); s != nil; s = beginTransfer(c, c.Machines[0]) {

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 )
 
-// backlog counts the messages that a node's replicas hold, dead ones on their way too.
+// backlog counts the messages in a node's replicas, including those that await dead-lettering.
 func backlog(n *node.Node) (messages uint64) {
 	for _, g := range n.Replicas() {
 		g.Locked(func(s *queue.State) {
@@ -28,8 +28,7 @@ func hashOf(g *group.Group) (hash uint64) {
 	return hash
 }
 
-// Hashes are the state hashes of all replicas by group; ok tells whether those of
-// each group are equal.
+// hashes returns the state hash of each group. ok reports whether all replicas agree.
 func (c *Cluster) hashes() (hashes map[uint64]uint64, ok bool) {
 	hashes = make(map[uint64]uint64)
 	ok = true
@@ -70,7 +69,7 @@ func (c *Cluster) VerifyReplicas() map[uint64]uint64 {
 	return hashes
 }
 
-// definitions is what a node should say as all others do.
+// definitions formats the cluster state on which all nodes must agree.
 func definitions(n *node.Node) string {
 	s := n.Status()
 	var b strings.Builder

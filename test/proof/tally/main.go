@@ -1,9 +1,9 @@
-// Command tally keeps the counts of a run of all tests, suite by suite, in a file:
+// Command tally records the results of each test suite in a file:
 //
-//	go test -json ... | tally FILE SUITE   prints a line a package and all that a failed test wrote
+//	go test -json ... | tally FILE SUITE   prints one line per package, and the output of failed tests
 //	tally FILE SUITE pass|fail NAME        counts one step
-//	tally FILE SUITE skip WHY              counts a step that cannot be taken here: its name and the reason
-//	tally FILE                             prints the table, and what was skipped and why
+//	tally FILE SUITE skip WHY              counts a skipped step; WHY is its name and the reason
+//	tally FILE                             prints the table, and the skipped tests with their reasons
 //
 // It exits with 1 when something failed.
 package main
@@ -32,11 +32,10 @@ type event struct {
 	FailedBuild string
 }
 
-// counts is how tests ended; a package that does not build or ends outside of
-// a test counts as one failed test.
+// counts holds test results. A package that fails to build, or exits outside a test, counts as one failed test.
 type counts struct {
 	Passed, Failed, Skipped int
-	Why                     []string `json:",omitempty"` // of what was skipped: the test and its reason
+	Why                     []string `json:",omitempty"` // each skipped test and its reason
 }
 
 func (c *counts) add(o counts) {
@@ -46,7 +45,6 @@ func (c *counts) add(o counts) {
 	c.Why = append(c.Why, o.Why...)
 }
 
-// suite is the counts under one name.
 type suite struct {
 	Name string
 	counts
@@ -146,10 +144,10 @@ func table(out io.Writer, suites []suite) bool {
 	return all.Failed > 0
 }
 
-// key is a test of a package; the package itself has none.
+// key identifies a test. An empty test name stands for the package.
 type key struct{ pkg, test string }
 
-// tally follows the events and prints as packages end.
+// tally reads the events and prints each package's result when it finishes.
 func tally(in io.Reader, out io.Writer) (counts, error) {
 	var total counts
 	output := make(map[key][]string)
@@ -166,7 +164,7 @@ func tally(in io.Reader, out io.Writer) (counts, error) {
 		}
 		var e event
 		if json.Unmarshal(line, &e) != nil {
-			fmt.Fprint(out, string(line)) // not an event: the go command itself
+			fmt.Fprint(out, string(line)) // output of the go command itself
 			continue
 		}
 		k := key{e.Package, e.Test}
@@ -199,7 +197,7 @@ func tally(in io.Reader, out io.Writer) (counts, error) {
 	}
 }
 
-// reason is what a skipped test said, without the lines of go test itself.
+// reason returns a skipped test's output without the lines that go test adds.
 func reason(output []string) string {
 	var said []string
 	for _, l := range output {
@@ -213,8 +211,7 @@ func reason(output []string) string {
 	return strings.Join(said, " ")
 }
 
-// endPackage prints the package's line, and what it wrote when it failed
-// without a failed test.
+// endPackage prints a package's result. If the package failed although no test did, it also prints the output.
 func (c *counts) endPackage(out io.Writer, e event, failed, passed map[string]int, output map[key][]string) {
 	unfinished := false // a crash after a failed test must not go unreported
 	for k := range output {
@@ -224,7 +221,7 @@ func (c *counts) endPackage(out io.Writer, e event, failed, passed map[string]in
 		c.Failed++
 		fmt.Fprint(out, strings.Join(output[key{e.FailedBuild, ""}], ""))
 		keys := slices.SortedFunc(maps.Keys(output), func(a, b key) int { return strings.Compare(a.test, b.test) })
-		for _, k := range keys { // also of the tests that it ended in
+		for _, k := range keys { // includes the tests that were running at the exit
 			if k.pkg == e.Package {
 				fmt.Fprint(out, strings.Join(output[k], ""))
 			}

@@ -12,7 +12,7 @@ type ID struct {
 	Number  uint64
 }
 
-// headSize is session, number and the checksum of the whole body.
+// headSize covers the session, the number and the body's checksum.
 const headSize = 4 + 8 + 4
 
 // encode makes a body of size bytes, at least headSize, in buf.
@@ -27,7 +27,7 @@ func (id ID) encode(buf []byte, size int) []byte {
 	return b
 }
 
-// decode is the message that a body is of; false: it is not one of ours, or changed.
+// decode returns the ID in a body. It reports false for a foreign or corrupt body.
 func decode(b []byte) (ID, bool) {
 	if len(b) < headSize {
 		return ID{}, false

@@ -13,7 +13,7 @@ type Clients struct {
 	publishing, consuming         sync.WaitGroup
 }
 
-// Work starts them at one address: 200 small messages a second.
+// Work starts clients that send 200 small messages per second through one address.
 func Work(ctx context.Context, addr, queue string) *Clients {
 	c := &Clients{Ledger: NewLedger()}
 	publisher := NewPublisher(Publisher{Ledger: c.Ledger, Addrs: []string{addr}, Queue: queue, Rate: 200, Window: 100, Size: 128})
@@ -21,19 +21,19 @@ func Work(ctx context.Context, addr, queue string) *Clients {
 	publishing, stopPublishing := context.WithCancel(ctx)
 	consuming, stopConsuming := context.WithCancel(ctx)
 	c.stopPublishing, c.stopConsuming = stopPublishing, stopConsuming
-	c.publishing.Go(func() { _ = publisher.Run(publishing) }) // both end with their context alone
+	c.publishing.Go(func() { _ = publisher.Run(publishing) }) // both clients return only when their context ends
 	c.consuming.Go(func() { _ = consumer.Run(consuming) })
 	return c
 }
 
-// Drain ends the publishing and waits until all that was confirmed has been delivered. It says which promises were broken.
+// Drain stops the publisher, waits for all confirmed messages to be delivered, and returns any violations.
 func (c *Clients) Drain(ctx context.Context) error {
 	c.stopPublishing()
 	c.publishing.Wait()
 	return errors.Join(c.AllDelivered(ctx), c.Settled())
 }
 
-// Stop ends both.
+// Stop stops both clients.
 func (c *Clients) Stop() {
 	c.stopPublishing()
 	c.stopConsuming()

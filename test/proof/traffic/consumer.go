@@ -7,18 +7,17 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// Consumer takes everything out of one queue through one node, with an
-// acknowledgement a message. When that node goes it takes the next.
+// Consumer consumes one queue and acknowledges each message. If its node fails, it connects to the next one.
 type Consumer struct {
 	Ledger   *Ledger
-	Addrs    []string // the first is used first
+	Addrs    []string // tried in order
 	Queue    string
 	Prefetch int
 
 	*mobile
 }
 
-// NewConsumer is one that runs with Run.
+// NewConsumer returns a consumer. Call Run to start it.
 func NewConsumer(c Consumer) *Consumer {
 	c.mobile = newMobile()
 	return &c
@@ -47,7 +46,7 @@ func (c *Consumer) Run(ctx context.Context) error {
 		moving = s.run(ctx)
 		c.node.Store(nil)
 		if moving != nil {
-			conn.Close() // orderly: what was acknowledged stays so
+			conn.Close() // a graceful close loses no acknowledgements
 			nodes.use(moving.to)
 			continue
 		}
@@ -62,7 +61,7 @@ func (c *Consumer) Run(ctx context.Context) error {
 
 const consumerTag = "taker"
 
-// consuming is one connection's life.
+// consuming is the state of one connection.
 type consuming struct {
 	*Consumer
 	ch         *amqp.Channel
@@ -87,8 +86,7 @@ func (c *Consumer) open(conn *Conn) (*consuming, error) {
 	return s, nil
 }
 
-// run ends when the connection or the consumer is lost or ctx ends, or with
-// the move that was asked for.
+// run returns a move request, or nil if the connection or the subscription is lost or ctx ends.
 func (s *consuming) run(ctx context.Context) *move {
 	for {
 		select {

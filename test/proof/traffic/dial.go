@@ -10,8 +10,7 @@ import (
 )
 
 const (
-	// heartbeat is the shortest that AMQP knows. A client gives a silent node
-	// up after three of them.
+	// heartbeat is the shortest interval that AMQP allows. A client disconnects after three silent intervals.
 	heartbeat = time.Second
 	// handshakeLimit bounds a connect: a paused node's kernel still accepts.
 	handshakeLimit = 3 * time.Second
@@ -19,17 +18,16 @@ const (
 	retryEvery = 20 * time.Millisecond
 )
 
-// Conn is a connection that can be dropped without a word.
+// Conn is a connection that can be dropped without the closing handshake.
 type Conn struct {
 	*amqp.Connection
 	raw net.Conn
 }
 
-// Dial connects as guest and gives a silent node up soon.
+// Dial connects as guest with the shortest heartbeat.
 func Dial(ctx context.Context, addr string) (*Conn, error) { return DialPatient(ctx, addr, heartbeat) }
 
-// DialPatient connects as guest with a heartbeat of its own, for load under which
-// a second is too short.
+// DialPatient connects as guest with the given heartbeat. Under heavy load, one second is too short.
 func DialPatient(ctx context.Context, addr string, heartbeat time.Duration) (*Conn, error) {
 	c := &Conn{}
 	conn, err := amqp.DialConfig("amqp://guest:guest@"+addr+"/", amqp.Config{
@@ -41,7 +39,7 @@ func DialPatient(ctx context.Context, addr string, heartbeat time.Duration) (*Co
 				return nil, err
 			}
 			c.raw = raw
-			return raw, raw.SetDeadline(time.Now().Add(handshakeLimit)) // amqp lifts it when open
+			return raw, raw.SetDeadline(time.Now().Add(handshakeLimit)) // the library clears it after the handshake
 		},
 	})
 	if err != nil {
@@ -54,10 +52,10 @@ func DialPatient(ctx context.Context, addr string, heartbeat time.Duration) (*Co
 	return c, nil
 }
 
-// Drop closes the socket and says nothing.
+// Drop closes the socket.
 func (c *Conn) Drop() { c.raw.Close() }
 
-// ring is the nodes a client may use, the current first.
+// ring cycles through a client's addresses.
 type ring struct {
 	addrs []string
 	at    int

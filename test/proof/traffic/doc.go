@@ -1,9 +1,6 @@
-// Package traffic is a publisher and a consumer that outlive the nodes they
-// are connected to, and the ledger that both report to: it knows every message
-// from before it was sent, and names each broken promise as it happens.
+// Package traffic provides a publisher and a consumer that reconnect after node failures. Both report to a Ledger,
+// which tracks every message and detects violations as they happen.
 //
-// A message carries its session (one publishing channel) and its number in it,
-// which is also the tag of its confirm. A publisher that lost its connection
-// sends what was not confirmed again under new numbers, so that the broker has
-// no excuse to keep one number twice.
+// A message carries its session (one publishing channel) and its number, which equals its confirm tag. After a
+// reconnect, unconfirmed messages are resent with new numbers, so the broker must never store one number twice.
 package traffic

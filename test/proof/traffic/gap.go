@@ -23,8 +23,8 @@ func (l *Ledger) Watch() {
 	l.gap = gap{on: true, last: time.Now()}
 }
 
-// LongestGap ends it: the longest time without a confirm since Watch, also
-// one that still lasts.
+// LongestGap ends the measurement. It returns the longest time without a confirm since Watch, including the current
+// gap.
 func (l *Ledger) LongestGap() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -10,56 +10,55 @@ import (
 )
 
 const (
-	// maxNamed bounds how many broken promises are told in words; all are counted.
+	// maxNamed limits how many violations are described. All are counted.
 	maxNamed = 5
-	// deadGrace is how long after a consumer's lost connection the broker may
-	// still hand messages to it, not knowing yet that its node is gone.
+	// deadGrace is how long the broker may keep delivering to a consumer whose node has failed.
 	deadGrace = 10 * time.Second
 )
 
-// Ledger is what was sent, confirmed and delivered.
+// Ledger tracks the publishes, confirms and deliveries of all messages.
 type Ledger struct {
 	mu       sync.Mutex
 	sessions map[uint32]*session
 	count    Count
 	broken   int
 	named    []string
-	epoch    uint32    // of the consumer's latest connection
+	epoch    uint32    // number of the newest consumer connection
 	lost     time.Time // when a consumer last lost its connection
 	gap      gap
-	line     time.Time     // zero: none was drawn
-	changed  chan struct{} // closed at the next change; nil while nobody waits
+	line     time.Time     // set by DrawLine
+	changed  chan struct{} // closed at the next change; nil without waiters
 }
 
-// Count is how far everything is.
+// Count gives the totals of a Ledger.
 type Count struct {
 	Sent        int
 	Confirmed   int
 	Refused     int // nacked by the broker
-	Unknown     int // neither confirmed nor refused when the connection went
+	Unknown     int // unconfirmed when the connection was lost
 	Delivered   int // different messages
-	Redelivered int // deliveries of one seen before
-	Late        int // first seen out of order, flagged, after a consumer's connection was lost with deliveries on the way
+	Redelivered int // repeated deliveries
+	Late        int // out of order, because the first delivery was lost with a connection
 	Missing     int // confirmed and not delivered yet
-	Beyond      int // confirmed, of those sent since the line was drawn
+	Beyond      int // sent after DrawLine and confirmed
 	Connected   int // connections that consumers made
 	Cancelled   int // consumers that the broker cancelled
 }
 
 type session struct {
 	records []record
-	last    uint64 // highest number seen first
+	last    uint64 // highest number received
 	lastNew uint64 // highest number delivered without the flag
 }
 
 type record struct {
 	confirmed, refused bool
 	seen               uint32 // deliveries
-	ackEpoch           uint32 // the connection on which it was acknowledged; 0 = not
+	ackEpoch           uint32 // the connection that acknowledged it, or 0
 	sent               time.Time
 }
 
-// NewLedger is an empty ledger.
+// NewLedger returns an empty ledger.
 func NewLedger() *Ledger { return &Ledger{sessions: make(map[uint32]*session)} }
 
 // begin opens a session for a new channel in confirm mode.
@@ -81,7 +80,7 @@ func (l *Ledger) sending(s uint32) ID {
 	return ID{s, uint64(len(of.records))}
 }
 
-// confirmed notes the broker's answer to a message.
+// confirmed records a basic.ack or basic.nack.
 func (l *Ledger) confirmed(id ID, ack bool, at time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -89,10 +88,10 @@ func (l *Ledger) confirmed(id ID, ack bool, at time.Time) {
 	r := l.record(id)
 	switch {
 	case r == nil:
-		l.breaks("a confirm for message %v, which was never sent", id)
+		l.violation("a confirm for message %v, which was never sent", id)
 		return
 	case r.confirmed || r.refused:
-		l.breaks("a second confirm for message %v", id)
+		l.violation("a second confirm for message %v", id)
 		return
 	case !ack:
 		r.refused = true
@@ -110,8 +109,8 @@ func (l *Ledger) confirmed(id ID, ack bool, at time.Time) {
 	l.gap.confirm(at)
 }
 
-// DrawLine makes Beyond count what is sent from now on: the confirm of what was
-// sent before may be on its way.
+// DrawLine makes Count.Beyond count only messages sent from now on. Confirms of earlier messages may still be in
+// flight.
 func (l *Ledger) DrawLine() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -125,7 +124,7 @@ func (l *Ledger) unknown(n int) {
 	l.count.Unknown += n
 }
 
-// connected numbers a consumer's new connection.
+// connected returns the number of a new consumer connection.
 func (l *Ledger) connected() uint32 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -155,14 +154,14 @@ func (l *Ledger) delivered(body []byte, flagged bool, epoch uint32) (ID, bool) {
 	defer l.change()
 	r := l.record(id)
 	if !ok || r == nil {
-		l.breaks("a delivery that nobody sent, or changed: %x", body[:min(len(body), headSize)])
+		l.violation("a delivery that was never sent, or is corrupt: %x", body[:min(len(body), headSize)])
 		return id, false
 	}
 	if r.ackEpoch == epoch {
-		l.breaks("message %v came again after its acknowledgement, redelivered=%v", id, flagged)
+		l.violation("message %v came again after its acknowledgement, redelivered=%v", id, flagged)
 	}
 	if r.seen > 0 && !flagged {
-		l.breaks("message %v came %d times, the last without the redelivered flag", id, r.seen+1)
+		l.violation("message %v came %d times, the last without the redelivered flag", id, r.seen+1)
 	}
 	l.order(id, r, flagged)
 	if r.seen == 0 {
@@ -177,14 +176,13 @@ func (l *Ledger) delivered(body []byte, flagged bool, epoch uint32) (ID, bool) {
 	return id, true
 }
 
-// order: first deliveries of a session come in the order of its publishes. The
-// one excuse is a message whose first delivery went to a connection that was
-// lost: it comes later, and flagged.
+// order checks that a session's messages first arrive in publish order. The exception is a flagged message whose first
+// delivery may have been lost with a connection.
 func (l *Ledger) order(id ID, r *record, flagged bool) {
 	s := l.sessions[id.Session]
 	if !flagged {
 		if id.Number < s.lastNew {
-			l.breaks("message %v was first delivered after %d", id, s.lastNew)
+			l.violation("message %v was first delivered after %d", id, s.lastNew)
 		}
 		s.lastNew = max(s.lastNew, id.Number)
 	}
@@ -197,7 +195,7 @@ func (l *Ledger) order(id ID, r *record, flagged bool) {
 	case flagged && !l.lost.IsZero() && r.sent.Before(l.lost.Add(deadGrace)):
 		l.count.Late++
 	default:
-		l.breaks("message %v was first seen after %d, redelivered=%v", id, s.last, flagged)
+		l.violation("message %v was first seen after %d, redelivered=%v", id, s.last, flagged)
 	}
 }
 
@@ -218,7 +216,7 @@ func (l *Ledger) record(id ID) *record {
 	return &s.records[id.Number-1]
 }
 
-func (l *Ledger) breaks(format string, args ...any) {
+func (l *Ledger) violation(format string, args ...any) {
 	l.broken++
 	if len(l.named) < maxNamed {
 		l.named = append(l.named, fmt.Sprintf(format, args...))
@@ -232,24 +230,24 @@ func (l *Ledger) change() {
 	}
 }
 
-// Count is how far everything is.
+// Count gives the totals of a Ledger.
 func (l *Ledger) Count() Count {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.count
 }
 
-// Broken is the broken promises so far, nil when there are none.
+// Broken returns the violations so far, or nil.
 func (l *Ledger) Broken() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.broken == 0 {
 		return nil
 	}
-	return fmt.Errorf("%d broken promises: %s", l.broken, strings.Join(l.named, "; "))
+	return fmt.Errorf("%d violations: %s", l.broken, strings.Join(l.named, "; "))
 }
 
-// Settled is Broken, and every confirmed message was delivered.
+// Settled is like Broken, but also fails if a confirmed message has not been delivered.
 func (l *Ledger) Settled() error {
 	lost := l.Count().Missing
 	if lost > 0 {
@@ -258,7 +256,7 @@ func (l *Ledger) Settled() error {
 	return l.Broken()
 }
 
-// Await waits until enough says that the count is.
+// Await waits until enough returns true.
 func (l *Ledger) Await(ctx context.Context, what string, enough func(Count) bool) error {
 	for {
 		l.mu.Lock()
@@ -274,7 +272,7 @@ func (l *Ledger) Await(ctx context.Context, what string, enough func(Count) bool
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return fmt.Errorf("%s: not so at %+v: %w", what, now, ctx.Err())
+			return fmt.Errorf("%s: not reached at %+v: %w", what, now, ctx.Err())
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// step is one report to a ledger of one session.
+// step records one event in a ledger that has one session.
 type step func(l *Ledger)
 
 func send(n int) step {
@@ -38,7 +38,7 @@ func TestLedgerNamesBrokenPromises(t *testing.T) {
 	tests := []struct {
 		name  string
 		steps []step
-		want  string // part of the error; "" = all is well
+		want  string // substring of the error; empty if none is expected
 	}{
 		{"everything once, in order", []step{send(2), confirm(1), confirm(2), deliver(1, false), deliver(2, false)}, ""},
 		{"a confirmed message that never comes is lost", []step{send(2), confirm(1), confirm(2), deliver(1, false)}, "1 confirmed messages lost"},
@@ -54,7 +54,7 @@ func TestLedgerNamesBrokenPromises(t *testing.T) {
 		{"a delivery lost with its connection may come later", []step{send(2), reconnect, deliver(2, false), deliver(1, true)}, ""},
 		{"an orderly end of a connection is no excuse", []step{send(2), moved, deliver(2, false), deliver(1, true)}, "first seen after 2"},
 		{"but not without the flag", []step{send(2), reconnect, deliver(2, false), deliver(1, false)}, "first delivered after 2"},
-		{"nobody sent it", []step{send(1), deliver(2, false)}, "nobody sent"},
+		{"never sent", []step{send(1), deliver(2, false)}, "never sent"},
 		{"a confirm comes once", []step{send(1), confirm(1), confirm(1), deliver(1, false)}, "second confirm"},
 		{"a confirm is for a message", []step{confirm(1)}, "never sent"},
 	}

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 )
 
-// mobile is a client that can be told to go to another node.
+// mobile lets a client be moved to another node.
 type mobile struct {
 	moves chan move
 	node  atomic.Pointer[string] // nil while it has no connection
@@ -19,7 +19,7 @@ type move struct {
 
 func newMobile() *mobile { return &mobile{moves: make(chan move)} }
 
-// Node is the address of the node it is connected to now, "" when none.
+// Node returns the address that the client is connected to, or "".
 func (m *mobile) Node() string {
 	if a := m.node.Load(); a != nil {
 		return *a
@@ -27,8 +27,8 @@ func (m *mobile) Node() string {
 	return ""
 }
 
-// Move goes to another node in order: a publisher has all confirmed before, a
-// consumer has acknowledged all that it has. It returns when the client is there.
+// Move reconnects the client to addr and waits until it is connected. A publisher first waits for its confirms, and a
+// consumer acknowledges its deliveries.
 func (m *mobile) Move(ctx context.Context, addr string) error {
 	if m.Node() == addr {
 		return nil

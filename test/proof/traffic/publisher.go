@@ -8,15 +8,14 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// paceEvery is how often a publisher looks how many messages are due.
+// paceEvery is how often a publisher checks for messages that are due.
 const paceEvery = 2 * time.Millisecond
 
-// Publisher publishes persistent messages at a rate, with confirms, to one
-// queue through one node. When that node goes it takes the next and sends
-// again, under new numbers, what had no answer.
+// Publisher publishes persistent messages to one queue at a fixed rate, with confirms. If its node fails, it connects
+// to the next one and resends the unconfirmed messages with new numbers.
 type Publisher struct {
 	Ledger *Ledger
-	Addrs  []string // the first is used first
+	Addrs  []string // tried in order
 	Queue  string
 	Rate   int // messages a second
 	Window int // unconfirmed messages
@@ -27,7 +26,7 @@ type Publisher struct {
 	again int // messages without a confirm, to be sent under new numbers
 }
 
-// NewPublisher is one that runs with Run.
+// NewPublisher returns a publisher. Call Run to start it.
 func NewPublisher(p Publisher) *Publisher {
 	p.mobile = newMobile()
 	return &p
@@ -69,7 +68,7 @@ func (p *Publisher) Run(ctx context.Context) error {
 	}
 }
 
-// publishing is one channel's life.
+// publishing is the state of one channel.
 type publishing struct {
 	*Publisher
 	ch          *amqp.Channel
@@ -88,12 +87,11 @@ func (p *Publisher) open(c *Conn) (*publishing, error) {
 	}
 	return &publishing{
 		Publisher: p, ch: ch, session: p.Ledger.begin(),
-		confirms: ch.NotifyPublish(make(chan amqp.Confirmation, p.Window)), // the window, so that reading never waits for us
+		confirms: ch.NotifyPublish(make(chan amqp.Confirmation, p.Window)), // never blocks the library's reader
 	}, nil
 }
 
-// run ends when the connection is lost or ctx ends, or with the move that was
-// asked for, once nothing is outstanding.
+// run returns a move request once no confirm is outstanding. It also returns if the connection is lost or ctx ends.
 func (s *publishing) run(ctx context.Context) *move {
 	tick := time.NewTicker(paceEvery)
 	defer tick.Stop()
@@ -110,7 +108,7 @@ func (s *publishing) run(ctx context.Context) *move {
 		select {
 		case c, open := <-s.confirms:
 			if !open {
-				if leaving != nil { // it is where it wants to go soon
+				if leaving != nil { // a move is already pending
 					return leaving
 				}
 				return nil
@@ -137,7 +135,7 @@ func (s *publishing) run(ctx context.Context) *move {
 					return nil
 				}
 			}
-			sent = max(sent, due-s.Rate/10) // a stall is not made up by a burst
+			sent = max(sent, due-s.Rate/10) // limit the burst after a stall
 		case <-ctx.Done():
 			return nil
 		}

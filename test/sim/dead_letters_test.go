@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// distinct is how many different messages a client was delivered.
+// distinct returns the number of different messages received.
 func (s *Script) distinct() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -23,14 +23,14 @@ func (s *Script) distinct() int {
 // their publishers wait, also if two nodes are full of messages for each other. Everything arrives
 // once the queues are consumed.
 func TestDeadLettersBetweenFullMemories(t *testing.T) {
-	for name, publishing := range map[string]int{"one way": 1, "to and fro": 2} {
+	for name, publishing := range map[string]int{"one way": 1, "both ways": 2} {
 		t.Run(name, func(t *testing.T) {
 			directed(t, func(t *testing.T, c *Cluster) {
-				const n, size = 250, 16 << 10 // four times what a node may keep
+				const n, size = 250, 16 << 10 // four times transientBytes
 				var publishers, consumers []*Script
 				for i, other := range []string{"for2", "for1"} {
 					p := c.Connect(fmt.Sprint("p", i), c.Machines[i])
-					p.Must(&wire.ConfirmSelect{}, &wire.QueueDeclare{Queue: fmt.Sprint("for", i+1)}, &wire.QueueDeclare{Queue: fmt.Sprint("mortal", i+1),
+					p.Must(&wire.ConfirmSelect{}, &wire.QueueDeclare{Queue: fmt.Sprint("for", i+1)}, &wire.QueueDeclare{Queue: fmt.Sprint("expiring", i+1),
 						Arguments: wire.Table{"x-message-ttl": int32(10), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": other}})
 					publishers = append(publishers, p)
 				}
@@ -42,7 +42,7 @@ func TestDeadLettersBetweenFullMemories(t *testing.T) {
 				}
 				for i, p := range publishers[:publishing] {
 					for m := range n {
-						p.PublishTo(fmt.Sprint("mortal", i+1), fmt.Sprintf("%0*d", size, m))
+						p.PublishTo(fmt.Sprint("expiring", i+1), fmt.Sprintf("%0*d", size, m))
 					}
 				}
 				time.Sleep(2 * time.Minute)

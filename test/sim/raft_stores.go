@@ -16,22 +16,22 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
-// errNotFound is the text by which hashicorp/raft knows that there is no value.
+// errNotFound has the exact text that hashicorp/raft expects for a missing key.
 var errNotFound = errors.New("not found")
 
-// disk is what a machine keeps. The shared log is on files, which lose what was
-// not synced; the rest is small, and synced whenever it is written.
+// disk is a machine's persistent state. The shared log is in files, which can lose unsynced data. All other state is
+// synced on every write.
 type disk struct {
 	mu          sync.Mutex
 	files       *memfs.FS
 	incarnation string
 	epoch       uint64
-	stores      map[string]*kept
-	damaged     bool // the definitions cannot be read
+	stores      map[string]*raftState
+	metaCorrupt bool // the definitions cannot be read
 }
 
-// kept is what one Raft group keeps beside the shared log.
-type kept struct {
+// raftState is a Raft group's persistent state outside the shared log.
+type raftState struct {
 	values    map[string][]byte
 	entries   map[uint64]*raft.Log
 	first     uint64
@@ -44,23 +44,23 @@ type snapshot struct {
 	data []byte
 }
 
-func newKept() *kept {
-	return &kept{values: make(map[string][]byte), entries: make(map[uint64]*raft.Log)}
+func newRaftState() *raftState {
+	return &raftState{values: make(map[string][]byte), entries: make(map[uint64]*raft.Log)}
 }
 
-// clone shares what is never changed in place.
-func (k *kept) clone() *kept {
-	return &kept{maps.Clone(k.values), maps.Clone(k.entries), k.first, k.last, slices.Clone(k.snapshots)}
+// clone makes a shallow copy. The values are immutable.
+func (k *raftState) clone() *raftState {
+	return &raftState{maps.Clone(k.values), maps.Clone(k.entries), k.first, k.last, slices.Clone(k.snapshots)}
 }
 
-// store is one process's hold on a kept: what it writes after its end stays with
-// it, so that Raft, which panics when it cannot write, goes quietly.
+// store is one process's view of a raftState. After the process is killed, its writes succeed but do not reach the
+// disk, because Raft panics if a write fails.
 type store struct {
 	p    *process
 	name string
 
 	mu   sync.Mutex
-	seen *kept // as this process sees it
+	seen *raftState // the process's own copy
 }
 
 var (
@@ -74,18 +74,18 @@ func (p *process) store(name string) *store {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.stores[name] == nil {
-		d.stores[name] = newKept()
+		d.stores[name] = newRaftState()
 	}
 	return &store{p: p, name: name, seen: d.stores[name].clone()}
 }
 
-// write changes what is kept, unless the process has ended, and what the process
-// sees. It takes as long as a sync of the disk does.
-func (s *store) write(change func(*kept)) {
+// write applies a change to the process's copy, and to the disk unless the process was killed. It takes as long as a
+// sync.
+func (s *store) write(change func(*raftState)) {
 	d := s.p.machine.disk
 	if !s.p.detached.Load() {
 		done := s.p.writes.begin()
-		_ = s.p.files.SyncDir("/gate") // waits as long as a sync; a disk that fails fails in the shared log
+		_ = s.p.files.SyncDir("/gate") // only for the delay; disk errors surface in the shared log
 		done()
 	}
 	d.mu.Lock()
@@ -124,7 +124,7 @@ func (s *store) GetLog(index uint64, l *raft.Log) error {
 func (s *store) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
 func (s *store) StoreLogs(ls []*raft.Log) error {
-	s.write(func(k *kept) {
+	s.write(func(k *raftState) {
 		for _, l := range ls {
 			e := *l
 			k.entries[l.Index] = &e
@@ -138,7 +138,7 @@ func (s *store) StoreLogs(ls []*raft.Log) error {
 }
 
 func (s *store) DeleteRange(first, last uint64) error {
-	s.write(func(k *kept) {
+	s.write(func(k *raftState) {
 		for i := first; i <= last; i++ {
 			delete(k.entries, i)
 		}
@@ -156,7 +156,7 @@ func (s *store) DeleteRange(first, last uint64) error {
 
 func (s *store) Set(key, value []byte) error {
 	value = bytes.Clone(value)
-	s.write(func(k *kept) { k.values[string(key)] = value })
+	s.write(func(k *raftState) { k.values[string(key)] = value })
 	return nil
 }
 
@@ -183,12 +183,12 @@ func (s *store) GetUint64(key []byte) (n uint64, err error) {
 	return n, err
 }
 
-// drop makes the snapshots void.
+// drop deletes all snapshots.
 func (s *store) drop() {
-	s.write(func(k *kept) { k.snapshots = nil })
+	s.write(func(k *raftState) { k.snapshots = nil })
 }
 
-// Create implements raft.SnapshotStore: there is nothing before Close.
+// Create implements raft.SnapshotStore. The snapshot becomes visible on Close.
 func (s *store) Create(v raft.SnapshotVersion, index, term uint64, c raft.Configuration, cIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	meta := raft.SnapshotMeta{
 		Version: v, ID: fmt.Sprintf("%d-%d", term, index), Index: index, Term: term, Configuration: c, ConfigurationIndex: cIndex,
@@ -240,19 +240,19 @@ func (k *sink) Close() error {
 	if k.cancelled {
 		return nil
 	}
-	k.cancelled = true // closed once
+	k.cancelled = true // makes a second Close a no-op
 	k.meta.Size = int64(len(k.data))
 	done := k.snapshot
-	k.store.write(func(kept *kept) {
-		kept.snapshots = append(kept.snapshots, &done)
-		if n := len(kept.snapshots); n > 2 {
-			kept.snapshots = slices.Clone(kept.snapshots[n-2:])
+	k.store.write(func(raftState *raftState) {
+		raftState.snapshots = append(raftState.snapshots, &done)
+		if n := len(raftState.snapshots); n > 2 {
+			raftState.snapshots = slices.Clone(raftState.snapshots[n-2:])
 		}
 	})
 	return nil
 }
 
-// writes are those under way, by their number.
+// writes tracks the start times of writes in progress.
 type writes struct {
 	mu    sync.Mutex
 	last  int
@@ -275,7 +275,7 @@ func (w *writes) begin() (done func()) {
 	}
 }
 
-// stable holds votes and terms, and watches over their writes as the real one does.
+// stable stores Raft's hard state, and detects stalled writes like the real store.
 type stable struct {
 	p       *process
 	timeout time.Duration
@@ -293,7 +293,7 @@ func (s stable) Run(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 			if s.p.writes.stalled(s.timeout) {
-				return errors.New("a vote is not written in time")
+				return errors.New("a write of the hard state stalled")
 			}
 		}
 	}
