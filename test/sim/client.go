@@ -66,29 +66,37 @@ func (c *Cluster) Dial(host string, m *Machine, ev events) (*Client, error) {
 }
 
 func (cl *Client) open() error {
-	if err := cl.write([]byte(wire.ProtocolHeader)); err != nil {
+	hello := wire.AppendMethodFrame([]byte(wire.ProtocolHeader), 0, &wire.ConnectionStartOk{
+		Mechanism: "PLAIN", Response: []byte("\x00guest\x00guest"), Locale: "en_US",
+		ClientProperties: wire.Table{"capabilities": wire.Table{"consumer_cancel_notify": true, "authentication_failure_close": true}},
+	})
+	hello = wire.AppendMethodFrame(hello, 0, &wire.ConnectionTuneOk{ChannelMax: 10, FrameMax: frameMax, Heartbeat: uint16(heartbeat / time.Second)})
+	if err := cl.write(wire.AppendMethodFrame(hello, 0, &wire.ConnectionOpen{VirtualHost: "/"})); err != nil {
 		return err
 	}
-	if _, err := cl.reply(); err != nil { // connection.start
-		return err
-	}
-	if _, err := cl.callOn(0, &wire.ConnectionStartOk{Mechanism: "PLAIN", Response: []byte("\x00guest\x00guest"), Locale: "en_US",
-		ClientProperties: wire.Table{"capabilities": wire.Table{"consumer_cancel_notify": true, "authentication_failure_close": true}}}); err != nil {
-		return err
-	}
-	tune := &wire.ConnectionTuneOk{ChannelMax: 10, FrameMax: frameMax, Heartbeat: uint16(heartbeat / time.Second)}
-	if err := cl.write(wire.AppendMethodFrame(nil, 0, tune)); err != nil {
-		return err
-	}
-	if _, err := cl.callOn(0, &wire.ConnectionOpen{VirtualHost: "/"}); err != nil {
-		return err
-	}
-	_, err := cl.Call(&wire.ChannelOpen{})
-	return err
+	return cl.CallAll(&wire.ChannelOpen{})
 }
 
-// Call sends a method and waits for its answer.
-func (cl *Client) Call(m wire.Method) (wire.Method, error) { return cl.callOn(channelNo, m) }
+// Call sends a method and waits for its response.
+func (cl *Client) Call(m wire.Method) (wire.Method, error) {
+	_ = cl.Send(m) // an error ends the connection
+	response, err := cl.reply()
+	if err != nil {
+		err = fmt.Errorf("%s: %w", m.Name(), err)
+	}
+	return response, err
+}
+
+func (cl *Client) reply() (wire.Method, error) {
+	select {
+	case response := <-cl.replies:
+		return response, nil
+	case <-cl.ended:
+	case <-time.After(callTimeout):
+		cl.fail(fmt.Errorf("no response within %v", callTimeout))
+	}
+	return nil, cl.err
+}
 
 // CallAll calls the methods in order, and stops at the first error.
 func (cl *Client) CallAll(methods ...wire.Method) error {
@@ -107,32 +115,6 @@ func (cl *Client) endedBy(t time.Time) bool {
 		return !cl.endedAt.After(t)
 	default:
 		return false
-	}
-}
-
-func (cl *Client) callOn(channel uint16, m wire.Method) (wire.Method, error) {
-	if err := cl.write(wire.AppendMethodFrame(nil, channel, m)); err != nil {
-		return nil, err
-	}
-	r, err := cl.reply()
-	if err != nil {
-		err = fmt.Errorf("%s: %w", m.Name(), err)
-	}
-	return r, err
-}
-
-func (cl *Client) reply() (wire.Method, error) {
-	timer := time.NewTimer(callTimeout)
-	defer timer.Stop()
-	select {
-	case m := <-cl.replies:
-		return m, nil
-	case <-cl.ended:
-		return nil, cl.err
-	case <-timer.C:
-		err := fmt.Errorf("no answer within %v: %w", callTimeout, errEnded)
-		cl.fail(err)
-		return nil, err
 	}
 }
 
@@ -180,17 +162,8 @@ func (cl *Client) Abort() { cl.fail(errors.New("aborted")) }
 
 // beat sends heartbeats.
 func (cl *Client) beat() {
-	ticker := time.NewTicker(heartbeat / 2)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			if cl.write(wire.AppendHeartbeat(nil)) != nil {
-				return
-			}
-		case <-cl.ended:
-			return
-		}
+	for cl.write(wire.AppendHeartbeat(nil)) == nil {
+		time.Sleep(heartbeat / 2)
 	}
 }
 
@@ -259,6 +232,7 @@ func (cl *Client) frame(f wire.Frame, content *assembly) error {
 
 func (cl *Client) method(m wire.Method, content *assembly) error {
 	switch m := m.(type) {
+	case *wire.ConnectionStart, *wire.ConnectionTune, *wire.ConnectionOpenOk: // open does not wait for these
 	case *wire.BasicDeliver:
 		content.method, content.got = m, nil
 	case *wire.BasicGetOk:
