@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestEveryProofOfTheIssueIsListed(t *testing.T) {
+func TestProofsAreListed(t *testing.T) {
 	var out strings.Builder
 	if err := command(t.Context(), nil, &out); err != nil {
 		t.Fatal(err)
@@ -24,7 +24,7 @@ func TestAnUnknownProofIsAnError(t *testing.T) {
 	}
 }
 
-func TestARepeatedLineIsSeenWhateverItsTime(t *testing.T) {
+func TestRepeatedLogLinesAreDetectedDespiteTimestamps(t *testing.T) {
 	line := func(at, text string) string {
 		return "time=" + at + ` level=WARN msg="refused: ` + text + `" node=x error="port ` + at + `"`
 	}

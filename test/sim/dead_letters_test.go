@@ -22,7 +22,7 @@ func (s *Script) distinct() int {
 // While nodes cannot spill to disk, dead-lettered messages fill the target node's memory and then
 // their publishers wait, also if two nodes are full of messages for each other. Everything arrives
 // once the queues are consumed.
-func TestDeadLettersBetweenFullMemories(t *testing.T) {
+func TestDeadLetteringBetweenNodesAtTheirTransientLimit(t *testing.T) {
 	for name, publishing := range map[string]int{"one way": 1, "both ways": 2} {
 		t.Run(name, func(t *testing.T) {
 			directed(t, func(t *testing.T, c *Cluster) {

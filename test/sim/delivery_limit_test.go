@@ -11,7 +11,7 @@ import (
 
 // With the 4.2 rule, every requeue by the client counts toward the delivery limit, and the count survives a leader
 // change. The loss of a node does not count. The default rule counts only basic.reject and closed channels.
-func TestEveryReturnCountsWithThe42Rule(t *testing.T) {
+func TestEveryRequeueCountsUnderRabbitMQ42Semantics(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		setup := c.Connect("setup", c.Machines[1])
 		for _, name := range []string{"old", "new"} {

@@ -287,7 +287,7 @@ func TestAllStopAndStartInAnyOrder(t *testing.T) {
 }
 
 // Stopping the whole cluster logs no warnings. A node that stops alone warns if it cannot transfer its leaderships.
-func TestWhoStopsWarnsOfWhatMatters(t *testing.T) {
+func TestShutdownWarnsOnlyIfLeadershipTransferFails(t *testing.T) {
 	warnings := func(c *Cluster) (list []string) {
 		_, since, _ := strings.Cut(c.log.String(), "-- stop")
 		for line := range strings.Lines(since) {

@@ -17,7 +17,7 @@ func TestNodesComeAndGo(t *testing.T) {
 }
 
 // A queue gets the number of replicas that it requests. If there are too few nodes, its group grows as nodes join.
-func TestQueuesChooseTheirGroupsSize(t *testing.T) {
+func TestQueuesGetTheRequestedReplicaCount(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		group := func(queue string) control.Group { return groupOf(c.Machines[0], queue) }
 		s := c.Connect("setup", c.Machines[1])
@@ -66,7 +66,7 @@ func TestQueuesChooseTheirGroupsSize(t *testing.T) {
 }
 
 // After a stop, a kill or a power loss, a node regains its leaderships within a minute.
-func TestLeadersAreHomeSoonAfterARestart(t *testing.T) {
+func TestPreferredLeadersReturnAfterARestart(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		for i, end := range []func(*Machine){(*Machine).Stop, (*Machine).Kill, (*Machine).Crash} {
 			m := c.Machines[i]

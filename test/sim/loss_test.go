@@ -26,7 +26,7 @@ func groupOf(m *Machine, queue string) (found control.Group) {
 
 // A queue's only replica is lost with its disk. When the node returns, the queue is empty and usable, even by existing
 // clients.
-func TestAQueueWhoseOnlyReplicaIsLostGoesOn(t *testing.T) {
+func TestAQueueIsUsableAfterLosingItsOnlyReplica(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		s := c.Connect("setup", c.Machines[2])
 		s.Must(&wire.QueueDeclare{Queue: "single", Durable: true, Arguments: wire.Table{"x-queue-type": "quorum", "x-quorum-initial-group-size": int32(1)}})
@@ -61,7 +61,7 @@ func TestAQueueWhoseOnlyReplicaIsLostGoesOn(t *testing.T) {
 
 // A queue loses its majority, but the cluster does not. An operator forces recovery from the surviving replica. The
 // lost nodes then return and resynchronize from it.
-func TestQueuesGoOnWithWhatIsLeft(t *testing.T) {
+func TestForcedRecoveryUsesTheSurvivingReplica(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		joined := []*Machine{c.Spare(), c.Spare()}
 		for _, m := range joined {
@@ -123,7 +123,7 @@ func TestQueuesGoOnWithWhatIsLeft(t *testing.T) {
 
 // A node with corrupt metadata resynchronizes from its peers and keeps its messages. It then counts toward the
 // majority, even after another restart.
-func TestANodeWithDamagedDefinitionsIsFilled(t *testing.T) {
+func TestANodeWithCorruptMetadataResynchronizes(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 2)
 		p := c.Publisher("p", c.Machines[0])
@@ -158,7 +158,7 @@ func TestANodeWithDamagedDefinitionsIsFilled(t *testing.T) {
 }
 
 // Two of three nodes are lost permanently. The third recovers alone with its data, and new nodes join it.
-func TestANodeGoesOnAlone(t *testing.T) {
+func TestClusterRecoversFromOneSurvivingNode(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 1)
 		p := c.Publisher("p", c.Machines[0])

@@ -48,7 +48,7 @@ func mark(redelivered bool) string {
 
 // Browsing and single-message operations work for every queue type and through any node. Browsing does not affect
 // consumers.
-func TestSingleMessagesThroughAnyNode(t *testing.T) {
+func TestMessageOperationsWorkThroughAnyNode(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		here, there := c.Machines[0], c.Machines[2]
 		p := c.Connect("p", here)
@@ -96,7 +96,7 @@ func TestSingleMessagesThroughAnyNode(t *testing.T) {
 	})
 }
 
-func TestADelayedMessageIsLetGo(t *testing.T) {
+func TestADelayedMessageCanBeBrowsedAndReleasedEarly(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		here, there := c.Machines[0], c.Machines[1]
 		s := c.Connect("s", here)

@@ -41,7 +41,7 @@ func mustRoute(t *testing.T, s *Script, exchange string) {
 
 // A client loses its node, reconnects at once and declares everything again. The cleanup after
 // the old node must not remove any of it, whenever it runs.
-func TestRedeclaredAfterNodeFailureStays(t *testing.T) {
+func TestObjectsRedeclaredAfterNodeFailureAreKept(t *testing.T) {
 	failures := map[string]func(*Machine){
 		"killed":    (*Machine).Kill,
 		"power cut": (*Machine).Crash,

@@ -149,7 +149,7 @@ func TestANodeStartsWithAWrongClock(t *testing.T) {
 	}
 }
 
-func TestTwoNodesIgnoreTheStepOfOne(t *testing.T) {
+func TestTwoNodesIgnoreAClockStepOnOneNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inCluster(t, 2, func(c *Cluster) {
 			m := c.Machines[0]

@@ -22,7 +22,7 @@ func Elsewhere() map[string][]string {
 		"B22": {"broker/protocol/amqp091 TestB22TLS", "broker/protocol/amqp091 TestB22ClientCertificates"},
 		"B23": {"broker/listener TestB23ProxyHeaders", "broker/protocol/amqp091 TestB23ProxyProtocol", "broker/listener TestListenerOnSeveralAddresses"},
 		"D8":  {"cluster/meta TestVolatileExchangesSurviveARollingRestart", "cluster/meta TestVolatileExchangesAreDroppedByAFullRestart"},
-		"D18": {"test/sim TestADelayedMessageOutlivesItsNodes", "test/sim TestADelayedMessageIsLetGo"},
+		"D18": {"test/sim TestADelayedMessageOutlivesItsNodes", "test/sim TestADelayedMessageCanBeBrowsedAndReleasedEarly"},
 		"D20": {"broker/routing TestRandomAndLocal"},
 		"D22": {"test/sim TestADelayedMessageOutlivesItsNodes"},
 		"D23": {"broker/topology TestAJMSBindingNeedsAValidSelector"},

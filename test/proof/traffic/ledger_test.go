@@ -34,7 +34,7 @@ func reconnect(l *Ledger) {
 
 func moved(l *Ledger) { l.connected() }
 
-func TestLedgerNamesBrokenPromises(t *testing.T) {
+func TestLedgerReportsViolations(t *testing.T) {
 	tests := []struct {
 		name  string
 		steps []step
@@ -74,7 +74,7 @@ func TestLedgerNamesBrokenPromises(t *testing.T) {
 	}
 }
 
-func TestChangedBodiesAreSeen(t *testing.T) {
+func TestCorruptBodiesAreDetected(t *testing.T) {
 	body := ID{7, 9}.encode(nil, 64)
 	for i := range body {
 		body[i] ^= 1
@@ -88,7 +88,7 @@ func TestChangedBodiesAreSeen(t *testing.T) {
 	}
 }
 
-func TestLongestGapCountsTheLastSilence(t *testing.T) {
+func TestLongestGapIncludesTheCurrentGap(t *testing.T) {
 	l := NewLedger()
 	l.begin()
 	send(1)(l)
@@ -100,7 +100,7 @@ func TestLongestGapCountsTheLastSilence(t *testing.T) {
 	}
 }
 
-func TestConfirmsBeyondTheLine(t *testing.T) {
+func TestBeyondCountsOnlyMessagesSentAfterDrawLine(t *testing.T) {
 	l := NewLedger()
 	s := l.begin()
 	early := l.sending(s)
