@@ -12,11 +12,10 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// patience is how long a client waits for what must come.
+// patience is the timeout of each read and write.
 const patience = time.Minute
 
-// Client speaks frames to a listener and fails the test when others come than
-// those expected.
+// Client exchanges raw frames with a broker, and fails the test on an unexpected frame.
 type Client struct {
 	tb     testing.TB
 	Conn   net.Conn
@@ -25,7 +24,7 @@ type Client struct {
 	Tune   *wire.ConnectionTune
 }
 
-// Dial connects without a word.
+// Dial opens a socket and sends nothing.
 func Dial(tb testing.TB, address string) *Client {
 	tb.Helper()
 	nc, err := net.Dial("tcp", address)
@@ -35,7 +34,7 @@ func Dial(tb testing.TB, address string) *Client {
 	return NewClient(tb, nc)
 }
 
-// NewClient speaks over nc, which it takes over.
+// NewClient returns a client that uses nc, and closes it when the test ends.
 func NewClient(tb testing.TB, nc net.Conn) *Client {
 	tb.Cleanup(func() { nc.Close() })
 	return &Client{tb: tb, Conn: nc, frames: wire.NewReader(nc, 1<<20)}
@@ -58,7 +57,7 @@ func DefaultStartOk() *wire.ConnectionStartOk {
 	}
 }
 
-// Login goes on to connection.tune.
+// Login performs the handshake up to connection.tune.
 func (c *Client) Login(startOk *wire.ConnectionStartOk) {
 	c.tb.Helper()
 	c.Write([]byte(wire.ProtocolHeader))
@@ -67,7 +66,7 @@ func (c *Client) Login(startOk *wire.ConnectionStartOk) {
 	c.Tune = Expect[*wire.ConnectionTune](c, 0)
 }
 
-// OpenVHost accepts what the server proposes and opens a vhost.
+// OpenVHost accepts the server's limits and opens a vhost.
 func (c *Client) OpenVHost(vhost string) {
 	c.tb.Helper()
 	c.Send(0, &wire.ConnectionTuneOk{ChannelMax: c.Tune.ChannelMax, FrameMax: c.Tune.FrameMax})
@@ -82,7 +81,7 @@ func (c *Client) Channel(id uint16) {
 	Expect[*wire.ChannelOpenOk](c, id)
 }
 
-// Write writes octets. That the other side hangs up meanwhile is no failure here.
+// Write sends raw bytes. It ignores errors, because the broker may already have closed the socket.
 func (c *Client) Write(b []byte) {
 	c.Conn.SetWriteDeadline(time.Now().Add(patience))
 	c.Conn.Write(b)
@@ -108,7 +107,7 @@ func (c *Client) Publish(channel uint16, m *wire.BasicPublish, p wire.Properties
 	c.Write(wire.AppendContent(b, channel, 131072, wire.ClassBasic, properties, []byte(body)))
 }
 
-// Frame reads the next frame that is no heartbeat.
+// Frame reads the next frame, skipping heartbeats.
 func (c *Client) Frame() (wire.Frame, error) {
 	for {
 		c.Conn.SetReadDeadline(time.Now().Add(patience))
@@ -207,7 +206,7 @@ func (c *Client) ExpectChannelClose(channel, code uint16, text string) *wire.Cha
 	return m
 }
 
-// ExpectClose reads connection.close and answers it; the socket is closed then.
+// ExpectClose reads connection.close, replies, and waits for the socket to close.
 func (c *Client) ExpectClose(code uint16, text string) *wire.ConnectionClose {
 	c.tb.Helper()
 	m := Expect[*wire.ConnectionClose](c, 0)
@@ -226,7 +225,9 @@ func (c *Client) ExpectEOF() {
 	if err == nil {
 		c.tb.Fatalf("frame of type %d, want the end", f.Type)
 	}
-	if _, network := errors.AsType[*net.OpError](err); !network && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, io.ErrClosedPipe) {
+	_, network := errors.AsType[*net.OpError](err)
+	closed := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe)
+	if !network && !closed {
 		c.tb.Fatalf("read: %v, want the end", err)
 	}
 	if ne, ok := errors.AsType[net.Error](err); ok && ne.Timeout() {
@@ -234,7 +235,7 @@ func (c *Client) ExpectEOF() {
 	}
 }
 
-// Declare declares a queue and answers its name.
+// Declare declares a queue and returns the response.
 func (c *Client) Declare(channel uint16, m *wire.QueueDeclare) *wire.QueueDeclareOk {
 	c.tb.Helper()
 	c.Send(channel, m)
@@ -248,8 +249,8 @@ func (c *Client) Consume(channel uint16, m *wire.BasicConsume) string {
 	return Expect[*wire.BasicConsumeOk](c, channel).ConsumerTag
 }
 
-// Counts declares a queue passively, which tells its ready messages and consumers.
-// It also waits until all that was sent before on the channel is done.
+// Counts returns a queue's ready messages and consumers from a passive declare.
+// The round trip also waits for all earlier methods on the channel.
 func (c *Client) Counts(channel uint16, name string) (ready, consumers uint32) {
 	c.tb.Helper()
 	ok := c.Declare(channel, &wire.QueueDeclare{Queue: name, Passive: true})
