@@ -13,7 +13,7 @@ import (
 
 // Limits of a Config. They bound the memory of a run and keep its time arithmetic from overflowing.
 const (
-	clientsMax     = 10_000 // publishers, and consumers
+	clientsMax     = 10_000 // applies to publishers and to consumers separately
 	queuesMax      = 10_000
 	unconfirmedMax = 10_000_000 // over all publishers
 	bufferBytesMax = 1 << 30    // one message for each publisher
@@ -45,7 +45,7 @@ type Config struct {
 	ConfirmWindow int     // unconfirmed messages per publisher; 0 disables confirms
 	Prefetch      int     // 0 is unlimited
 	AutoAck       bool
-	AckEvery      int // most deliveries that one acknowledgement covers
+	AckEvery      int // maximum number of deliveries per acknowledgement
 
 	Warmup   time.Duration
 	Duration time.Duration // after the warm-up; 0 is unlimited

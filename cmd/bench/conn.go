@@ -226,8 +226,8 @@ func (c *conn) sendHeartbeats(interval time.Duration) {
 	}
 }
 
-// serve runs the connection's read loop and then closes the socket. It returns the reason why the
-// loop ended, unless shutdown has been called, which then returns that reason.
+// serve runs the connection's read loop and then closes the socket. It returns the loop's error, unless shutdown has
+// been called. In that case, shutdown returns the error.
 func (c *conn) serve(handle func(wire.Frame) error) error {
 	defer close(c.ended)
 	for c.readErr == nil {
@@ -265,8 +265,8 @@ func (c *conn) shutdown(wait time.Duration) error {
 	return c.readErr
 }
 
-// close closes a connection that has no read loop. Its requests have all had their reply or error,
-// so a failure to close changes nothing.
+// close closes a connection that has no read loop. All of its requests have completed, so a failure to close is
+// harmless.
 func (c *conn) close() {
 	c.run.goroutines.Go(func() {
 		_ = c.serve(func(f wire.Frame) error {

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// consumer reads deliveries on one goroutine. It acknowledges all deliveries that one read returned
-// with one write, and counts them only then, so a finished run has acknowledged all that it counted.
+// consumer reads deliveries on one goroutine. It acknowledges the deliveries of each socket read in a single write and
+// counts them afterward, so every counted delivery has been acknowledged.
 type consumer struct {
 	*conn
 	queues     []string // the consumer tag is the index

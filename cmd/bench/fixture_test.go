@@ -67,7 +67,7 @@ func (f *fixture) execute() {
 // after calls do at a virtual time after the start of the test.
 func (f *fixture) after(d time.Duration, do func()) { time.AfterFunc(d, do) }
 
-// wantOutcome checks the status, and that the error contains the given text or is nil if that is empty.
+// wantOutcome checks the status, and that the error contains the given text. An empty text means no error.
 func (f *fixture) wantOutcome(status, text string) {
 	f.Helper()
 	if (f.err == nil) != (text == "") || (f.err != nil && !strings.Contains(f.err.Error(), text)) {

@@ -35,7 +35,7 @@ type publisher struct {
 	limit      int64         // number of messages to send
 	cutoff     time.Duration // nothing is sent from this time on
 	next       int64         // number of messages sent
-	lastDue    time.Duration // of the latest message sent
+	lastDue    time.Duration // due time of the last message sent
 	stoppedAt  time.Duration
 
 	mu        sync.Mutex
@@ -68,7 +68,7 @@ func newPublisher(c *conn, queues []string) (*publisher, error) {
 	return p, nil
 }
 
-// plan sets when and how much publisher number index sends.
+// plan sets the schedule and the message limit of the publisher with the given index.
 func (p *publisher) plan(index int, start, deadline time.Duration) {
 	cfg := &p.run.cfg
 	p.limit, p.cutoff = cmp.Or(cfg.Count, math.MaxInt64), deadline

@@ -24,7 +24,7 @@ func queueNames(cfg *Config) []string {
 	return names
 }
 
-// share returns the queues of client number index. Every client gets a queue, and every queue a client.
+// share returns the queues of the client with the given index. Every client gets a queue, and every queue a client.
 func share(queues []string, index, clients int) []string {
 	var own []string
 	for i := index % len(queues); i < len(queues); i += clients {
@@ -33,7 +33,7 @@ func share(queues []string, index, clients int) []string {
 	return own
 }
 
-// createdQueue is a queue that the run created, and the endpoint through which it did.
+// createdQueue is a queue that the run created, and the endpoint that it was declared on.
 type createdQueue struct {
 	name     string
 	endpoint int

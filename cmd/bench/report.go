@@ -14,7 +14,7 @@ func (r *Result) WriteJSON(w io.Writer) error {
 	return encoder.Encode(r)
 }
 
-// WriteTable writes the result for people.
+// WriteTable writes the result as a human-readable table.
 func (r *Result) WriteTable(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\nRun %s after %.1f s (%.1f s measured).\n", r.Status, r.ElapsedSeconds, r.MeasuredSeconds)

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// The fields are a promise to scripts. New ones may be added.
+// Scripts depend on these fields. New ones may be added.
 const jsonResult = `{
 	"status": "completed", "error": "", "warnings": [],
 	"settings": {
@@ -43,7 +43,7 @@ func TestReports(t *testing.T) {
 		f.network.Latency("node1", "client", time.Millisecond)
 		f.execute()
 		f.wantOutcome("completed", "")
-		f.result.CPUSeconds = 0 // not virtual
+		f.result.CPUSeconds = 0 // CPU time is real, so it varies between runs
 
 		var out bytes.Buffer
 		var got, want any

@@ -18,7 +18,7 @@ type Result struct {
 
 	ElapsedSeconds  float64 `json:"elapsed_seconds"`  // including the warm-up and the wait for outstanding messages
 	MeasuredSeconds float64 `json:"measured_seconds"` // the period that the rates cover
-	CPUSeconds      float64 `json:"cpu_seconds"`      // of this process during the elapsed time; 0 if unknown
+	CPUSeconds      float64 `json:"cpu_seconds"`      // CPU time of this process during the run; 0 if unknown
 
 	Messages Messages `json:"messages"`
 	Rates    Rates    `json:"messages_per_second"`

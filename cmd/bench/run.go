@@ -44,7 +44,7 @@ type run struct {
 	existing   bool  // a named queue existed before the run
 	publishers []*publisher
 	consumers  []*consumer
-	start, end time.Duration // start is never until the clients are ready
+	start, end time.Duration // start has the value never until the clients are ready
 	cpu        time.Duration // used between start and end
 
 	stats         stats

@@ -225,7 +225,7 @@ func TestOnlyCreatedQueuesAreDeleted(t *testing.T) {
 	})
 }
 
-func TestPublishersAloneFillAKeptQueue(t *testing.T) {
+func TestPublishOnlyRunFillsAKeptQueue(t *testing.T) {
 	simulate(t, func(f *fixture) {
 		f.cfg.Consumers, f.cfg.ConfirmWindow, f.cfg.Count, f.cfg.KeepQueues = 0, 0, 10, true
 		f.execute()
@@ -234,7 +234,7 @@ func TestPublishersAloneFillAKeptQueue(t *testing.T) {
 	})
 }
 
-func TestConsumersAloneRemoveExactlyTheCount(t *testing.T) {
+func TestConsumeOnlyRunStopsExactlyAtItsCount(t *testing.T) {
 	simulate(t, func(f *fixture) {
 		f.existingQueue("named", 100)
 		f.cfg.Queues, f.cfg.QueueNames = 0, []string{"named"}

@@ -16,14 +16,14 @@ type counter struct {
 	last     atomic.Int64 // time of the latest addition
 }
 
-// latencies keeps the warm-up apart, which appears in the progress lines but not in the result.
+// latencies keeps the warm-up samples separate. They appear in the progress lines but not in the result.
 type latencies struct {
 	warmup, measured histogram
 }
 
-// stats is what all clients of a run record. It is safe for concurrent use.
+// stats holds the measurements of all clients of a run. It is safe for concurrent use.
 type stats struct {
-	from, until atomic.Int64 // the measured period; both are never before the run starts
+	from, until atomic.Int64 // the measured period; both have the value never until the run starts
 
 	sent, confirmed, consumed counter
 	written                   atomic.Int64 // sent messages whose write has returned
@@ -76,7 +76,7 @@ func (s *stats) observeWaiting(l *latencies, n int64, newest time.Duration, step
 		return
 	}
 	if step > 0 {
-		n = min(n, int64(float64(newest-from)/step)+1) // without those of the warm-up
+		n = min(n, int64(float64(newest-from)/step)+1) // excludes warm-up messages
 	}
 	l.measured.addSeries(max(now-newest, 0), step, n)
 }

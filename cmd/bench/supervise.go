@@ -90,7 +90,8 @@ func (r *run) supervise(ctx context.Context) error {
 	})
 }
 
-// countReached reports whether the run has sent, or without publishers consumed, its count of messages.
+// countReached reports whether the run has sent its count of messages. A run without publishers counts consumed
+// messages.
 func (r *run) countReached() bool {
 	switch {
 	case r.cfg.Count == 0:

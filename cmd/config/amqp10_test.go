@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestKeysOfTheFormerAMQP10PluginAreWarnedOfWithAdvice(t *testing.T) {
+func TestFormerAMQP10PluginKeysCauseAWarningWithAdvice(t *testing.T) {
 	for line, advice := range map[string]string{
 		"amqp1_0.default_user = guest":        "anonymous_login_user",
 		"amqp1_0.default_vhost = orders":      "vhost:NAME",

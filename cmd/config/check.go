@@ -155,7 +155,7 @@ func creatable(name string) error {
 	if err := writableDir(parent); err != nil {
 		return err
 	}
-	probe, err := os.CreateTemp(parent, ".warren-check") // permissions do not tell, for example in /proc
+	probe, err := os.CreateTemp(parent, ".warren-check") // permission bits can mislead, for example in /proc
 	if err == nil {
 		return errors.Join(probe.Close(), os.Remove(probe.Name()))
 	}

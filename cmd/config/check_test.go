@@ -44,7 +44,7 @@ func (c trial) check() (*Settings, error) {
 }
 
 // Each value is given to every setting for which Check accepts it. One node then starts with all of them.
-func TestANodeStartsWithAllThatCheckAccepts(t *testing.T) {
+func TestANodeStartsWithEveryValueThatCheckAccepts(t *testing.T) {
 	for _, value := range []string{"", "0", "1", "65536", "2147483647", "9223372036854775807", "infinity", "1ns", "true", "none", "/a {b}/(", strings.Repeat("x", 300)} {
 		t.Run(value[:min(len(value), 20)], func(t *testing.T) {
 			t.Parallel()

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestAuthenticationWithoutTLSOffLoopbackIsWarnedOf(t *testing.T) {
+func TestRemoteAuthBackendWithoutTLSCausesAWarning(t *testing.T) {
 	for _, key := range []string{
 		"auth_oauth2.issuer", "auth_oauth2.jwks_uri", "auth_oauth2.oauth_providers.a.issuer", "auth_oauth2.oauth_providers.a.jwks_uri",
 		"management.oauth_provider_url", "management.oauth_metadata_url", "management.oauth_resource_servers.a.oauth_provider_url",

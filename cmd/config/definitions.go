@@ -75,10 +75,10 @@ func readDefinitions(where string, over tlsfiles.Client, from conf.Sources) func
 	}
 }
 
-// localDefinitions reads a file or the files of a directory. RabbitMQ imports every file of a directory;
-// here, those that are clearly something else are left out. Beside *.json files, a file with another
-// extension is also left out, since it may be a backup that would bring back deleted users, and so is
-// one that is unreadable or malformed. ignored says why.
+// localDefinitions reads a file or the files of a directory. Unlike RabbitMQ, it skips files that are clearly not
+// definitions. If the directory has *.json files, it also skips files with other extensions, which may be backups that
+// would bring back deleted users. Unreadable or malformed files that are not *.json are then skipped too. ignored gives
+// the reasons.
 func localDefinitions(where string, from conf.Sources) (files []node.Definitions, ignored []error, err error) {
 	names, err := find(where, from, "", "/*")
 	if err != nil {
@@ -116,7 +116,7 @@ func localDefinitions(where string, from conf.Sources) (files []node.Definitions
 	return files, ignored, nil
 }
 
-// inDirectory reports whether where is the directory of a file, or a pattern for it.
+// inDirectory reports whether the path `where` is a file's directory, or a pattern that matches the directory.
 func inDirectory(where, name string) bool {
 	where, dir := filepath.Clean(where), filepath.Dir(name)
 	matches, err := filepath.Match(where, dir)

@@ -644,7 +644,7 @@ func TestDataDirectoryFollowsRabbitMQVariables(t *testing.T) {
 }
 
 // Every other file overrides the defaults of the container image.
-func TestAnImageHasDefaults(t *testing.T) {
+func TestConfigFilesOverrideContainerImageDefaults(t *testing.T) {
 	m := machine{files: map[string]string{imageDefaults: "loopback_users.guest = false\nheartbeat = 10"}}
 	if s, err := m.load(); err != nil || len(s.Node.LoopbackUsers) > 0 || s.Node.LoopbackUsers == nil || len(s.Files) > 0 {
 		t.Errorf("%q of the files %q, %v", s.Node.LoopbackUsers, s.Files, err)

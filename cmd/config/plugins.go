@@ -57,8 +57,8 @@ func (s *Settings) fromPluginLines(rows table, lines []conf.Setting) (others []c
 	return others
 }
 
-// keepInvalidListeners stores the listener addresses that could not be parsed as they were written. Their plugin then
-// counts as turned on, so its failure is reported as an error instead of leaving the protocol off without a word.
+// keepInvalidListeners stores unparsable listener addresses verbatim. Their plugin then counts as enabled, so its
+// failure is reported instead of silently leaving the protocol off.
 func (t table) keepInvalidListeners(lines []conf.Setting) {
 	for _, row := range t {
 		v, isText := row.Value.(*value[string])
@@ -72,8 +72,8 @@ func (t table) keepInvalidListeners(lines []conf.Setting) {
 	}
 }
 
-// fromRabbitMQsPlugins reads RabbitMQ's list of enabled plugins. Its variables override the key enabled_plugins,
-// and its file in the usual place does not.
+// fromRabbitMQsPlugins reads RabbitMQ's list of enabled plugins. RabbitMQ's environment variables override the key
+// enabled_plugins. The file at RabbitMQ's default path does not.
 func (s *Settings) fromRabbitMQsPlugins(from conf.Sources) error {
 	const listVariable, fileVariable = "RABBITMQ_ENABLED_PLUGINS", "RABBITMQ_ENABLED_PLUGINS_FILE"
 	row := s.row("enabled-plugins")
@@ -132,8 +132,8 @@ func (s *Settings) completePlugins() (errs error) {
 	return errs
 }
 
-// CheckPlugins reports the errors that keep a protocol that a file turns on from starting. Unlike those of Check, they
-// do not stop the server, which logs them. Errors in the settings of protocols that are off are added to the warnings.
+// CheckPlugins reports the errors in protocols that a configuration file enables. The server logs these errors and
+// starts without the protocol. Errors in the settings of disabled protocols are added to the warnings.
 func (s *Settings) CheckPlugins() error {
 	enabled, disabled := s.Node.CheckPlugins()
 	if disabled != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 )
 
-// keyed completes rows whose Keys hold one key: the flag is the key with hyphens.
+// keyed derives missing flag names from each row's single key, with hyphens as separators.
 func keyed(rows ...Setting) []Setting {
 	for i := range rows {
 		if rows[i].Flag == "" {

@@ -25,7 +25,7 @@ func TestProtocolsAreOffAndHaveTheirOwnDefaults(t *testing.T) {
 	}
 }
 
-func TestWhatTurnsAProtocolOn(t *testing.T) {
+func TestSettingsThatEnableAProtocol(t *testing.T) {
 	const file, list = "/etc/rabbitmq/enabled_plugins", "[rabbitmq_management,\n %% rabbitmq_stomp,\n rabbitmq_mqtt].\n"
 	type m = map[string]string
 	for _, c := range []struct {

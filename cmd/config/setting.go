@@ -35,8 +35,8 @@ type Setting struct {
 	// key that is set applies. Without Keys, the key is the flag's name with _ for -.
 	Keys string
 	Flag string // "": the setting exists only in files
-	// OldFlag is a released name that still works but is not documented, as do the variable and the
-	// key derived from it. Flag takes precedence.
+	// OldFlag is a deprecated, undocumented flag name. It still works, as do the variable and the key derived from it.
+	// Flag takes precedence.
 	OldFlag string
 	Default string
 	Secret  bool // the value is never shown, and can be read from a file

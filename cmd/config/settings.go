@@ -53,7 +53,7 @@ type Settings struct {
 	passwordRegexp     string // must be valid only if the regexp validator is selected
 
 	pluginNames []string       // enabled_plugins, including built-in and unsupported ones
-	clientID    auth.CertLogin // what an MQTT client ID must equal
+	clientID    auth.CertLogin // the certificate field that an MQTT client ID must match
 
 	logDir, logFile string
 	dataParent      string // parent of the data directory, if only the parent is configured; default "data"

@@ -66,8 +66,8 @@ func isServiceLink(name, value string) bool {
 	return serviceLinkName.MatchString(name) || (strings.HasSuffix(name, "_PORT") && serviceLinkURL.MatchString(value))
 }
 
-// replacements has advice for unused variables, by the prefixes of their names after RABBITMQ_. Most are
-// Bitnami's. Applying them would change the name, the secret or the cluster of an existing node.
+// replacements has advice for unused variables, keyed by the name prefix after RABBITMQ_. Most are Bitnami's. Warren
+// ignores these variables because they would change the name, secret or cluster of an existing node.
 var replacements = []struct{ prefixes, advice string }{
 	{"CLUSTER_NODE_NAME NODE_TYPE", "to join a cluster, set WARREN_SEEDS to the hosts of the other nodes and WARREN_SECRET to the same secret on all nodes"},
 	{"ERL_COOKIE", "use WARREN_SECRET"},

@@ -85,7 +85,7 @@ func Path(segments ...string) string {
 	b.WriteString("/api")
 	for _, s := range segments {
 		b.WriteByte('/')
-		if s == "." || s == ".." { // a name here, not a step in the path
+		if s == "." || s == ".." { // an object name, not a relative path segment
 			b.WriteString(strings.Repeat("%2E", len(s)))
 		} else {
 			b.WriteString(url.PathEscape(s))
@@ -143,7 +143,7 @@ func (c *Client) Request(ctx context.Context, method, path string, v, into any) 
 	return nil
 }
 
-// Upload posts JSON text, and returns the node's report on it. A node that has none returns no body.
+// Upload posts JSON text and returns the node's report, which is empty if the node sends none.
 func (c *Client) Upload(ctx context.Context, path string, text []byte) ([]byte, error) {
 	b, _, err := c.do(ctx, http.MethodPost, path, text, http.Header{"Prefer": {"return=representation"}})
 	return b, err

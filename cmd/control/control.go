@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Socket is the file in a data directory that a running node answers on.
+// Socket is the name of the control socket in a data directory.
 const Socket = "warren.sock"
 
 // timeout limits one request.
@@ -103,7 +103,7 @@ func (s *Status) Leads() (n int) {
 	return n
 }
 
-// Get asks the node that runs on the data directory dir.
+// Get fetches the status of the node that runs on the data directory dir.
 func Get(ctx context.Context, dir string) (*Status, error) { return NewClient(dir).Status(ctx) }
 
 // Status fetches the node's status.

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// storingVerbs begin the names of the commands that send their arguments in a JSON body.
+// storingVerbs are the name prefixes of the commands that send their arguments in a JSON body.
 var storingVerbs = []string{"add", "authenticate", "change", "declare", "move", "publish", "set", "update"}
 
 // checkUTF8 refuses arguments that JSON encoding would silently alter. Other commands take any bytes,

@@ -61,8 +61,8 @@ func awaitCommands() []*command {
 	}
 }
 
-// isReady queries a node that may not be listening on its socket yet. Its data directory is uncertain
-// until it is, so each call looks for the node again.
+// isReady queries a node that may not be listening on its socket yet. The data directory cannot be identified until the
+// node listens, so each call searches for it again.
 func (c *call) isReady() (bool, error) {
 	node, err := c.find()
 	if err != nil {

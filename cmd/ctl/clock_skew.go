@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// nodeClock is the member "clock" of a node in /api/warren/cluster, in milliseconds.
+// nodeClock is the "clock" field of a node in /api/warren/cluster, in milliseconds.
 type nodeClock struct {
 	Offset int64 `json:"offset"`
 	Skew   int64 `json:"skew"`

@@ -49,13 +49,13 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, answer)
 }
 
-// serve lets f be the node of a data directory.
+// serve serves f on the control socket of a new data directory.
 func (f *fake) serve(t *testing.T) (dir string) {
 	t.Helper()
 	return serve(t, f)
 }
 
-// serve lets h be the node of a data directory.
+// serve serves h on the control socket of a new data directory.
 func serve(t *testing.T, h http.Handler) (dir string) {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "ctl") // a socket's path must be short
@@ -78,7 +78,7 @@ type result struct {
 	code     int
 }
 
-// run runs the tool at the node of a data directory.
+// run runs the tool against the node in a data directory.
 func run(t *testing.T, dir string, args ...string) result {
 	t.Helper()
 	return runAs(t, "warrenctl", append([]string{"--data", dir}, args...)...)

@@ -76,8 +76,8 @@ func checkMissingValues(flags *pflag.FlagSet, typed []string) (err error) {
 	return err
 }
 
-// checkVHostApplies handles --vhost on bulk commands that it does not limit. Wrappers pass it to every
-// command, so it is refused only where the command would remove or grant something in other virtual hosts.
+// checkVHostApplies handles --vhost on bulk commands that ignore the flag. Wrapper scripts pass it to every command, so
+// it is refused only if the command would remove or grant something in other virtual hosts.
 func (c *call) checkVHostApplies() error {
 	if !c.changed("vhost") {
 		return nil

@@ -60,7 +60,7 @@ func (c *command) arguments() []string {
 	return kinds
 }
 
-// known returns candidate names of the given kind for the prefix begun, or nil if the node does not respond in time.
+// known returns the names of the given kind that complete a prefix, or nil if the node does not respond in time.
 func (t *Tool) known(kind string, c *command, begun string) []string {
 	path := map[string][]string{
 		"username": {"users"}, "vhost": {"vhosts"}, "queue": {"queues", t.vhost}, "queue_name": {"queues", t.vhost}, "stream": {"queues", t.vhost},
@@ -98,8 +98,8 @@ func (t *Tool) known(kind string, c *command, begun string) []string {
 	return names
 }
 
-// manyNames returns the names with the prefix begun. If there are too many, it returns the first and last 100 in sort
-// order. Their common prefix, which the shell completes to, equals that of all the names.
+// manyNames returns the names that have the given prefix. If there are too many, it returns the first and last 100 in
+// sort order. These have the same common prefix as the full list, so the shell completes the same text.
 func manyNames(ctx context.Context, node *control.Client, path, begun string) (names []string) {
 	query := url.Values{
 		"columns": {"name"}, "disable_stats": {"true"}, "sort": {"name"}, "page": {"1"}, "page_size": {"100"},

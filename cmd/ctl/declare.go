@@ -31,7 +31,7 @@ func (d *declared) flags(f *pflag.FlagSet) {
 	f.StringVar(&d.arguments, "arguments", "{}", "optional arguments (x-arguments), as a JSON object")
 }
 
-// body builds the request body, adding more to the arguments from the command line.
+// body builds the request body from the command line and the extra arguments in `more`.
 func (d *declared) body(more map[string]any) (map[string]any, error) {
 	given, err := parseObject(d.arguments)
 	if err != nil {

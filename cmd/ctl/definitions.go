@@ -129,7 +129,7 @@ func (c *call) importFrom(path, vhost string, pauseLinks bool) error {
 	return c.reportImport(response, err)
 }
 
-// reportImport prints what the node skipped or warns of, and fails with the list of what it could not import.
+// reportImport prints the skipped entries and the warnings of an import. Its error lists the entries that failed.
 func (c *call) reportImport(response []byte, err error) error {
 	if refusal, ok := errors.AsType[*control.Refusal](err); ok {
 		response = refusal.Body
@@ -155,7 +155,7 @@ func (c *call) reportImport(response []byte, err error) error {
 	}
 }
 
-// noteLines formats one list of a report, of which the node may have sent only the start.
+// noteLines formats one list of an import report. The node may have truncated the list.
 func noteLines(notes []defs.ImportNote, count int) (lines []string) {
 	for _, note := range notes {
 		lines = append(lines, note.String())

@@ -80,7 +80,7 @@ func (c *call) previewVHostDeletion(name string) error {
 		row{"queues": len(found), "selected": total})
 }
 
-// previewOperation counts the messages that operate would act on, of at most total.
+// previewOperation counts the messages that operate would act on, up to total.
 func (c *call) previewOperation(what, queue string, s selection, total int) error {
 	var selected, held uint64
 	s.withoutPayloads = true

@@ -9,7 +9,7 @@ import (
 )
 
 // A RabbitMQ clustering script must not harm a running cluster that was formed from seeds.
-func TestAMemberWithSeedsComesBackFromAReset(t *testing.T) {
+func TestAMemberWithSeedsRejoinsAfterAReset(t *testing.T) {
 	nodes := startNodes(t, "a", "b")
 	a, b := nodes[0], nodes[1]
 	b.do(t, "declare_queue", "q")

@@ -68,8 +68,9 @@ func liveCommands() []*command {
 	}
 }
 
-// columnsQuery returns a function that builds the ?columns= query from the requested columns and the fields in always.
-// Fetching every field of 100,000 queues would take gigabytes. madeOf maps each computed column to its API fields.
+// columnsQuery returns a function that builds the ?columns= query from the requested columns and the fields in
+// `always`. Fetching every field of 100,000 queues would take gigabytes. madeOf maps each computed column to its API
+// fields.
 func columnsQuery(always string, madeOf map[string]string) func(asked []string) string {
 	return func(asked []string) string {
 		wanted := columns(always)
@@ -80,8 +81,8 @@ func columnsQuery(always string, madeOf map[string]string) func(asked []string) 
 	}
 }
 
-// inOtherVHost reports whether a listed queue is outside the requested virtual host. That happens for one named
-// "detailed", because /api/queues/detailed lists the queues of all virtual hosts.
+// inOtherVHost reports whether a listed queue is outside the requested virtual host. That happens if the virtual host
+// is named "detailed", because /api/queues/detailed lists the queues of all virtual hosts.
 func inOtherVHost(listed any, requested string) bool {
 	return requested == "detailed" && listed != requested
 }

@@ -81,7 +81,7 @@ type logged struct {
 	Next  uint64
 }
 
-// log returns up to most of the newest lines of a node's log, skipping the lines before the position after.
+// log returns the newest lines of a node's log that follow the cursor `after`, limited to `most` lines.
 func (c *call) log(node string, after uint64, most int) (part logged, err error) {
 	query := url.Values{"after": {strconv.FormatUint(after, 10)}, "lines": {strconv.Itoa(most)}}
 	err = c.node.Get(c.ctx, control.Path("warren", "nodes", node, "log")+"?"+query.Encode(), &part)

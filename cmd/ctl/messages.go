@@ -26,7 +26,7 @@ type selection struct {
 	withoutPayloads bool
 }
 
-// pageMessages is the most messages that a node lists in one response.
+// pageMessages is the maximum number of messages that a node lists in one response.
 const pageMessages = 500
 
 // selectionHelp is part of the help of every command that changes selected messages.
@@ -126,7 +126,7 @@ func (c *call) page(queue string, s *selection, after uint64, limit int) (page b
 	return page, orMissing(err, noObject())
 }
 
-// browse calls see for each selected message until it returns false.
+// browse passes each selected message to the callback until the callback returns false.
 func (c *call) browse(queue string, s selection, limit int, see func(row) (more bool)) error {
 	for _, n := range s.numbers {
 		page, err := c.page(queue, &s, uint64(max(n, 1)-1), 1)

@@ -99,7 +99,7 @@ func (o *migrateOptions) configure(c *call) (err error) {
 	if o.Source.API, err = o.from.remote(o.from.url); err == nil {
 		err = o.from.describe(&o.Source)
 	}
-	if err != nil { // the texts name the flags for Warren's side
+	if err != nil { // the error text names the target's flags, not the source's
 		return misuse(strings.ReplaceAll(err.Error(), "--", "--from-"))
 	}
 	o.Target.API = c.node

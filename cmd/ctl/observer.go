@@ -131,7 +131,7 @@ type observed struct {
 	} `json:"connections"`
 }
 
-// observe takes one sample, with up to most queues and most connections.
+// observe takes one sample. `most` limits the number of queues and of connections.
 func (c *call) observe(most int) (*observed, error) {
 	o := &observed{At: time.Now().Format(time.TimeOnly)}
 	if err := c.node.Get(c.ctx, control.Path("overview"), &o.Cluster); err != nil {

@@ -112,7 +112,7 @@ func (s *pluginState) change(change plugins.Change) (before, after plugins.Statu
 func (s *pluginState) save(change plugins.Change) error {
 	dir := s.node.Place()
 	choices, err := plugins.Load(dir)
-	if err == nil && s.strict { // before the node's first start
+	if err == nil && s.strict { // the node may never have been started
 		err = os.MkdirAll(dir, 0o750)
 	}
 	if err != nil {
@@ -121,8 +121,8 @@ func (s *pluginState) save(change plugins.Change) error {
 	return choices.Apply(change).Save(dir)
 }
 
-// unlessHarmless drops the error of a data directory that is missing, read-only or closed to this user, if the
-// command concerns only built-in plugins.
+// unlessHarmless ignores a missing, read-only or inaccessible data directory if the command names only built-in
+// plugins.
 func (s *pluginState) unlessHarmless(err error) error {
 	if !s.strict && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)) {
 		return nil
@@ -130,7 +130,7 @@ func (s *pluginState) unlessHarmless(err error) error {
 	return err
 }
 
-// active returns the plugins that run, or that would run if the node did.
+// active returns the running plugins or, for a stopped node, those that would run.
 func (s *pluginState) active(status plugins.Status) []string {
 	if s.running {
 		return withBuiltIn(status.Running)

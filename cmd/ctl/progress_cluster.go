@@ -46,7 +46,8 @@ func (c *call) awaitReplicas() error {
 	})
 }
 
-// showRebalanceProgress shows how many groups are led by their preferred node, or cannot be, until ended is called.
+// showRebalanceProgress shows progress until ended is called. A group is done if its preferred node leads it or cannot
+// lead.
 func (c *call) showRebalanceProgress() (ended func()) {
 	if !isTerminal(c.Err) || c.dryRun {
 		return func() {}

@@ -28,7 +28,7 @@ type leaderShare struct {
 type pendingMove struct {
 	Group          uint64
 	Queues         int
-	Target, Reason string // no Target: waiting does not help
+	Target, Reason string // Target is empty if waiting would not help
 }
 
 func rebalanceCommand() *command {
@@ -62,7 +62,7 @@ func rebalanceCommand() *command {
 	}
 }
 
-// rebalance repeats its request, which waits for a few seconds, until no leader is moving or the command times out.
+// rebalance repeats its request until no leader is moving or the command times out. Each request waits a few seconds.
 func (c *call) rebalance(request map[string]string) (*rebalanced, error) {
 	defer c.showRebalanceProgress()()
 	var last *rebalanced

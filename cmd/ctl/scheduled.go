@@ -154,14 +154,14 @@ func reschedule() *command {
 
 const dueTimeForms = "now, a duration from now such as +90m, a time such as 2030-01-31T09:00:00Z, or milliseconds since 1970"
 
-// minDueMillis separates milliseconds from seconds given by mistake, which would release the messages at once.
+// minDueMillis detects a time given in seconds instead of milliseconds, which would release the messages at once.
 const minDueMillis = 100_000_000_000
 
 // parseDueTime returns Unix milliseconds.
 func parseDueTime(text string, now time.Time) (due int64, ok bool) {
 	switch {
 	case text == "now":
-		return 0, true // by the leader's clock
+		return 0, true // 0 means now, by the leader's clock
 	case text != "" && text[0] == '+':
 		d, err := time.ParseDuration(text)
 		return now.Add(d).UnixMilli(), err == nil

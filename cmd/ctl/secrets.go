@@ -35,8 +35,8 @@ func hideURISecrets(value string) string {
 	})
 }
 
-// hidePasswords returns the arguments for repeating them in an error. It hides the value of --password,
-// and addresses that may hold a password. They need not be valid URLs, so no part of them is kept.
+// hidePasswords returns the arguments in a form that an error can quote. It hides the value of --password, and
+// addresses that may hold a password. An address may be malformed, so all of it is hidden.
 func hidePasswords(args []string) []string {
 	shown := slices.Clone(args)
 	for i, arg := range args {

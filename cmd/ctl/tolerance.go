@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// failureTolerance is the member of that name in /api/warren/cluster.
+// failureTolerance is the failure tolerance reported by /api/warren/cluster.
 type failureTolerance struct {
 	NodeFailures      int      `json:"node_failures"`
 	Metadata          int      `json:"metadata"`

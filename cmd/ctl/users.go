@@ -112,7 +112,7 @@ func (c *call) secret(args []string) (string, error) {
 	return c.firstLine("Password")
 }
 
-// firstLine reads a secret from standard input. The parameter what names the secret in errors.
+// firstLine reads a secret from standard input. `what` names the secret in errors.
 func (c *call) firstLine(what string) (string, error) {
 	var b strings.Builder
 	one := make([]byte, 1)

@@ -39,7 +39,7 @@ type identity struct {
 	Incarnation string `json:"incarnation"` // 16 hex digits; changes whenever the directory is emptied
 	Epoch       uint64 `json:"epoch"`       // incremented at every start
 
-	Bootstrap Plan `json:"begins,omitzero"` // from a reset until the node has a cluster
+	Bootstrap Plan `json:"begins,omitzero"` // set by a reset, and cleared when the node has a cluster
 }
 
 func newIdentity(name string) identity {

@@ -47,7 +47,7 @@ func (s *Stores) openHardState() (err error) {
 	return nil
 }
 
-// MayHaveLost reports whether a group that has no data on this node may have had some.
+// MayHaveLost reports whether a group without data on this node may have lost its data.
 func (s *Stores) MayHaveLost(id uint64) bool {
 	newest, err := s.HardState.Group(noGroup).GetUint64(keyNewestLost)
 	return err == nil && id <= newest && s.Log.Damaged() != nil

@@ -22,7 +22,7 @@ type HardState interface {
 
 // Stores opens the Raft stores next to the shared log, and replaces those that are corrupt.
 type Stores struct {
-	Path     string   // of the data directory
+	Path     string   // the data directory
 	ServerID string   // this node's Raft server ID
 	Log      *log.Log // already open
 	Logger   *slog.Logger
@@ -51,7 +51,7 @@ func (s *Stores) Open() error {
 	return s.checkComplete()
 }
 
-// Close closes what Open has opened.
+// Close closes the stores that are open.
 func (s *Stores) Close() (err error) {
 	for _, c := range slices.Backward(s.closers) {
 		err = errors.Join(err, c.Close())

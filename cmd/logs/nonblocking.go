@@ -29,7 +29,7 @@ type nonblocking struct {
 
 	mu      sync.Mutex
 	queue   []*queuedLine
-	bytes   int           // of queue and the line being written
+	bytes   int           // total size of the queued lines and the line being written
 	drained chan struct{} // closed when the queue is empty again; nil while it is empty
 }
 

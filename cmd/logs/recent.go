@@ -30,8 +30,8 @@ func (r *recent) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// Recent returns up to most of the newest lines whose number exceeds after. It also returns the total number of lines,
-// which is the value of after for the next call.
+// Recent returns the newest lines that follow the cursor `after`, limited to `most` lines. It also returns the total
+// number of lines, which is the cursor for the next call.
 func (l *Logs) Recent(after uint64, most int) (lines []string, ever uint64) {
 	r := &l.recent
 	r.mu.Lock()
@@ -64,7 +64,8 @@ func (l *Logs) Places() (places []string) {
 	return places
 }
 
-// remember keeps the newest lines that any output accepts in memory, in the format of the first output.
+// remember keeps the newest lines in memory, in the format of the first output. It keeps a line if any output accepts
+// it.
 func (l *Logs) remember(outputs []Output) {
 	o := Output{Level: slog.LevelInfo}
 	for i, other := range outputs {

@@ -16,13 +16,13 @@ import (
 	"github.com/warrenmq/warren/cmd/migrate/internal/fieldtypes"
 )
 
-// nameArguments hold a name, so "undefined" is a text there and not a void value.
+// nameArguments are the arguments whose value is a name. For these, "undefined" is a string and not a void value.
 var nameArguments = []string{"alternate-exchange", "hash-header", "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-queue-type"}
 
 // recoverTypes adds the types of arguments to the entries of RabbitMQ's export, and reports those that it has to guess.
 func (m *Migration) recoverTypes(ctx context.Context, f file) error {
 	if m.source.isWarren() {
-		return nil // its export has them
+		return nil // Warren's export already has the types
 	}
 	for _, kind := range []string{"exchange", "queue"} {
 		for _, e := range f.entries(kind + "s") {

@@ -18,10 +18,10 @@ import (
 
 const dialTimeout = 30 * time.Second
 
-// broker is what a migration knows about its source or its target.
+// broker describes the source or the target of a migration.
 type broker struct {
 	Endpoint
-	title, flag string // for errors: what to call it, and the flag that sets its AMQP address
+	title, flag string // for errors: the broker's display name, and the flag that sets its AMQP address
 
 	id          string // identifies the cluster
 	level       uint64 // Warren's cluster level
@@ -155,7 +155,7 @@ func (b *broker) findAMQP(selected string) (err error) {
 func hasPassword(address string) bool {
 	u, err := url.Parse(address)
 	if err != nil {
-		return true // amqpclient accepted it, so keep what it found
+		return true // amqpclient accepted the address, so keep the password that it parsed
 	}
 	_, set := u.User.Password()
 	return set
@@ -202,7 +202,7 @@ func (b *broker) dial(ctx context.Context, vhost string) (*amqpclient.Conn, erro
 	if _, refused := errors.AsType[*amqpclient.Error](err); refused {
 		return nil, fmt.Errorf("%s refused the AMQP login: %w", b.title, err)
 	} else if err != nil {
-		// %v: a dial that times out is not the timeout of the command.
+		// Use %v, so that a dial timeout is not mistaken for the command's timeout.
 		return nil, fatal{fmt.Errorf("cannot connect to %s at %s: %v; if that address is wrong, set %s", b.title, b.uri, err, b.flag)}
 	}
 	return conn, nil

@@ -73,7 +73,7 @@ const (
 	forgetsIDs = "does not know the deduplication IDs that the source has seen, so it can accept one more copy of such a message"
 )
 
-// exchangeDifferences has the exchange types with state that the source does not reveal.
+// exchangeDifferences lists the exchange types whose state cannot be read from the source.
 var exchangeDifferences = map[string]string{
 	"x-recent-history":        "starts with an empty history",
 	"x-message-deduplication": forgetsIDs,
@@ -155,7 +155,7 @@ func (m *Migration) describePlugins(ctx context.Context) error {
 			seen[plugin.Name] = true
 		}
 	}
-	if len(seen) == 0 { // its statistics are off
+	if len(seen) == 0 { // statistics are disabled at the source
 		m.Plan.add(Differs, "the source", "does not list its plugins; check for external logins, static shovels and retained MQTT messages, which are not migrated")
 	}
 	return nil

@@ -22,7 +22,7 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-const maxMessageBytes = 4096 // of the target
+const maxMessageBytes = 4096 // the target's message size limit
 
 func check(t *testing.T, err error) {
 	t.Helper()
@@ -46,7 +46,7 @@ type side struct {
 	api   *control.Client // the control socket
 }
 
-// scene is one test's migration of a virtual host of its own.
+// scene is the fixture of one test, which migrates its own virtual host.
 type scene struct {
 	t              *testing.T
 	source, target side
@@ -139,7 +139,8 @@ func (s side) receive(queue string, arguments amqp.Table) (messages []amqp.Deliv
 	return messages
 }
 
-// wantNumbers checks that the first deliveries of the messages are the numbers below end, in order. It counts the others.
+// wantNumbers checks that, ignoring duplicates, the messages are the numbers below end, in order. It counts the
+// duplicates.
 func wantNumbers(t *testing.T, messages []amqp.Delivery, end int) (duplicates int64) {
 	t.Helper()
 	next := 0

@@ -74,10 +74,10 @@ func TestAQueueIsCountedOnlyWithALeader(t *testing.T) {
 	down, leaderless, idle := poll{`{"state":"down"}`, ""}, raftState("pre_vote", 7, 7), raftState("leader", 8, 8)
 	for name, c := range map[string]struct {
 		kind     string
-		timedOut bool   // for another queue
-		problem  string // of this queue
+		timedOut bool   // the wait for another queue's leader has timed out
+		problem  string // the problem already recorded for this queue
 		polls    []poll
-		want     string // in the error; "" for none
+		want     string // expected text in the error; "" means no error
 	}{
 		"classic queue":        {kind: "classic"},
 		"stream":               {kind: "stream", polls: []poll{down, {allOnline, ""}}},
@@ -105,7 +105,7 @@ func TestAQueueIsCountedOnlyWithALeader(t *testing.T) {
 	}
 }
 
-func TestASlowCountOfZeroIsRepeated(t *testing.T) {
+func TestSlowCountIsRetriedIfItReportsAnEmptyQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range []struct {
 			slow, wantReads        int

@@ -27,7 +27,7 @@ type policy struct {
 	Priority   int64          `json:"priority"`
 	Definition map[string]any `json:"definition"`
 
-	route string // of a temporary policy in the HTTP API
+	route string // HTTP API path of a temporary policy
 }
 
 // effectivePolicy returns the policy of a quorum queue, which is empty if it has none. It ignores temporary policies.

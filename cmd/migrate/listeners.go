@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// findListeners fills in the listeners that RabbitMQ's overview lacks if statistics are off. A health check for
-// a missing listener returns the node's protocols or ports, but not which belong together. So only a standard port is recognized.
+// findListeners fills in the listeners that RabbitMQ's overview omits if statistics are off. A failed listener health
+// check lists the node's protocols or ports, but does not pair them, so only standard ports are recognized.
 func (b *broker) findListeners(ctx context.Context) error {
 	var active struct {
 		Protocols []string

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// rounds is how often the queues are emptied. Later rounds pick up messages that arrived in the meantime,
+	// rounds limits how many times the queues are emptied. Later rounds pick up messages that arrived in the meantime,
 	// and the limit ends the migration even if a publisher never stops.
 	rounds = 3
 	// cleanupTimeout bounds the removal of temporary objects, which also happens after an interruption.
@@ -31,7 +31,7 @@ const (
 // Endpoint says how to reach one of the two brokers.
 type Endpoint struct {
 	API            *control.Client
-	User, Password string      // of API; empty for the control socket
+	User, Password string      // HTTP API credentials; empty for the control socket
 	AMQP           string      // an AMQP URI; if empty, the broker's listeners are used
 	TLS            *tls.Config // for AMQP
 }
@@ -63,11 +63,11 @@ type Migration struct {
 	header         header
 	file           []byte // the definitions to import
 	jobs           []*job
-	maxMessageSize uint64 // of Warren
+	maxMessageSize uint64 // Warren's limit
 
 	state        *state
 	moved, total atomic.Int64
-	blocked      sync.Map // *job to the reason why Warren blocks its messages
+	blocked      sync.Map // maps a *job to the reason why Warren blocks its messages
 }
 
 // Prepare reads both brokers and the state file, and fills in the Plan. It changes nothing.

@@ -114,7 +114,7 @@ func shovelsAndUpstreamsAreImportedPaused(t *testing.T, s *scene) {
 	if exported := s.target.read("definitions", s.target.vhost); strings.Count(exported, `"paused":true`) != 2 {
 		t.Errorf("want two paused parameters in %s", exported)
 	}
-	check(t, s.source.api.Delete(t.Context(), control.Path("vhosts", s.source.vhost), "")) // its shovel retries
+	check(t, s.source.api.Delete(t.Context(), control.Path("vhosts", s.source.vhost), "")) // otherwise the virtual host's shovel keeps retrying
 }
 
 func theImportKeepsTheLoginOfTheMigration(t *testing.T, s *scene) {
@@ -194,7 +194,7 @@ func messagesThatWarrenWouldDropStayAtTheSource(t *testing.T, s *scene) {
 	s.source.publish("", "large", amqp.Publishing{Body: make([]byte, maxMessageBytes+1)}, amqp.Publishing{})
 
 	s.migrate(false)
-	result := s.migrate(false) // a repetition moves and duplicates nothing
+	result := s.migrate(false) // a second run neither moves nor duplicates messages
 	wantQueue(t, result, "count", Incomplete, 3, 2, "length limit")
 	wantQueue(t, result, "large", Incomplete, 2, 2, "4097 bytes, and Warren's max_message_size is 4096")
 	for queue, n := range map[string]int{"count": 3, "large": 2} {
@@ -260,7 +260,7 @@ func droppedMessagesAreAMismatch(t *testing.T, s *scene) {
 	s.target.put(`{}`, "vhosts", s.target.vhost)
 	s.target.put(`{"durable":true,"arguments":{"x-message-ttl":0}}`, "queues", s.target.vhost, "q")
 	s.source.fill("q", durable, 0, 2)
-	for range 2 { // a repetition does not hide it
+	for range 2 { // a second run must report the same problem
 		wantQueue(t, s.migrate(false), "q", Mismatch, 2, 0, "expired: 2")
 	}
 	for _, s.cfg.AcceptMissing = range []bool{true, false} {

@@ -20,7 +20,8 @@ import (
 )
 
 const (
-	// window is the number of unacknowledged messages per queue, and so the most that one interruption duplicates.
+	// window limits the unacknowledged messages per queue, and therefore the duplicates that one interruption can
+	// cause.
 	window = 1000
 	// stopTimeout bounds the wait for confirms after an interruption, and for a killed run's consumer to disappear.
 	stopTimeout = 30 * time.Second
@@ -52,10 +53,10 @@ type job struct {
 	counted        bool   // source and target are up to date
 	source, target count
 	deleted        bool    // the source no longer has the queue
-	lastOffset     int64   // of a stream, when it was counted
+	lastOffset     int64   // a stream's last offset at the latest count
 	streamLength   int64   // according to the source's latest sample
-	targetLedger   *ledger // when it was counted, if record.Ledger is set
-	freeBytes      *int64  // below the length limit in Warren; nil until the first pass
+	targetLedger   *ledger // Warren's ledger at the latest count, if record.Ledger is set
+	freeBytes      *int64  // bytes left under the queue's length limit in Warren; nil until the first pass
 }
 
 // count is the number of ready messages, or of a stream's messages that are not copied yet.
@@ -77,7 +78,7 @@ type mover struct {
 	vhost    string
 	from, to *amqpclient.Conn
 
-	leaderTimedOut bool // so the other queues of a failed node are not waited for, one after another
+	leaderTimedOut bool // avoids waiting again for each of a failed node's other queues
 }
 
 func (v *mover) connect(ctx context.Context, vhost string) (err error) {
@@ -190,8 +191,8 @@ func (v *mover) survey(ctx context.Context, j *job) error {
 	return cmp.Or(v.deleteExchange(ctx, j), v.restoreLimit(ctx, j))
 }
 
-// closeInterruptedPass counts the messages that have left the source as moved. The comparison then shows
-// anything beyond them in Warren as duplicates, and anything less as a mismatch.
+// closeInterruptedPass counts the messages that have left the source as moved. The comparison then reports a surplus in
+// Warren as duplicates, and a shortfall as a mismatch.
 func (j *job) closeInterruptedPass() {
 	taken := j.Pass.Source - j.source.messages
 	switch {
@@ -291,7 +292,7 @@ func (v *mover) room(ctx context.Context, j *job) (messages int64, err error) {
 	return messages, nil
 }
 
-// targetDropsDuplicates reports whether the target may have a node that treats a migration like any other publisher.
+// targetDropsDuplicates reports whether a node of the target may apply deduplication to migrated messages.
 func (m *Migration) targetDropsDuplicates() bool { return m.target.level < level.Fourth }
 
 // checkDeduplication refuses a queue that deduplicates, because it confirms the messages that it drops.
@@ -327,8 +328,8 @@ func (v *mover) admit(j *job, m *forward.Message) error {
 	return nil
 }
 
-// checkProperties rejects properties that cannot be decoded. Warren decides on the rest, and confirms the earlier
-// messages before it refuses one. Older releases do not, so their usual refusals are anticipated here.
+// checkProperties rejects properties that cannot be decoded. Other checks are left to Warren, which confirms all
+// earlier messages before it refuses one. Older releases do not confirm them, so their common checks are repeated here.
 func (v *mover) checkProperties(m *forward.Message) error {
 	view, err := message.Parse(m.Properties)
 	if err != nil || v.target.level >= level.Fourth {

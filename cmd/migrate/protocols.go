@@ -85,7 +85,8 @@ func (v *mover) dualConfig(j *job) dualread.Config {
 	}
 }
 
-// lastOffset10 finds the end of a stream after RabbitMQ has closed the connection over a message that it cannot convert.
+// lastOffset10 finds the end of a stream over AMQP 1.0, after an unconvertible message made RabbitMQ close the 0-9-1
+// connection.
 func (v *mover) lastOffset10(ctx context.Context, j *job) (int64, error) {
 	v.disconnect()
 	if err := v.connect(ctx, j.vhost); err != nil {

@@ -61,7 +61,7 @@ func (r *rescuer) atLimit(m forward.Message) bool {
 	}
 	view, err := wire.ViewProperties(m.Properties)
 	if err != nil {
-		return true // its count is unknown
+		return true // the delivery count is unknown
 	}
 	header, _ := view.Header("x-delivery-count")
 	n, _ := topology.Integer(header)

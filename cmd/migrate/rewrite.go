@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Headers that keep what a second publish would lose.
+// Headers that preserve the values that republishing would lose.
 const (
 	exchangeHeader = "x-migrated-exchange"
 	offsetHeader   = "x-migrated-offset"
@@ -23,7 +23,7 @@ const (
 type rewriter struct {
 	queue, exchange string
 	stream          bool
-	offset          int64 // of the latest message from a stream
+	offset          int64 // stream offset of the latest message
 }
 
 func (r *rewriter) rewrite(m *forward.Message) error {

@@ -16,7 +16,8 @@ import (
 
 const (
 	streamOffset = "x-stream-offset"
-	// streamPass is the number of stream messages between two saved offsets, and so the most that one interruption duplicates.
+	// streamPass is the number of stream messages between two saved offsets. It limits the duplicates after an
+	// interruption.
 	streamPass = 10_000
 	// emptyStreamTimeout is how long a stream must stay silent to count as empty, if its statistics say so too.
 	emptyStreamTimeout = time.Second

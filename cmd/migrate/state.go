@@ -23,17 +23,17 @@ var (
 // header identifies a migration.
 type header struct {
 	Version        int
-	ID             string // is part of the names of the temporary user and exchanges
+	ID             string // used in the names of the temporary user and exchanges
 	Source, Target string // cluster IDs
 	Imported       bool
 }
 
 // record is the progress of one queue, over all runs.
 type record struct {
-	Before     int64 // Warren's count that the moved messages are added to
+	Before     int64 // the queue's message count in Warren, excluding the moved messages
 	Moved      int64 // distinct messages
 	Duplicates int64 // found by earlier comparisons
-	NextOffset int64 // of a stream: all earlier messages are copied
+	NextOffset int64 // stream offset below which all messages are copied
 	Requeues   int64 // passes that may have returned messages to the source
 
 	Conversion string `json:",omitempty"` // why moved messages may have been converted between protocols
@@ -41,13 +41,13 @@ type record struct {
 
 	// Earlier releases do not write these.
 	Ledger       *ledger // like Before, but Warren's ledger; nil if it had none
-	Skipped      int64   // offsets of a stream between the copied messages
+	Skipped      int64   // stream offsets that were missing between the copied messages
 	AcceptedGaps int64   // undelivered offsets that the operator has accepted
-	CopiedLength *int64  // of a stream at the source, when it was last complete
+	CopiedLength *int64  // the source stream's length when it was last fully copied
 
 	Unchecked   bool  // messages were moved since the counts last matched
-	Interrupted bool  // one of those passes did not end cleanly
-	Consumed    bool  // since then, the queue has had consumers in Warren
+	Interrupted bool  // a pass has ended uncleanly since the counts last matched
+	Consumed    bool  // the queue has had consumers in Warren since the counts last matched
 	Exchange    bool  // the temporary exchange may exist
 	Pass        *pass // the pass that is running, or that did not end cleanly
 }
@@ -121,7 +121,7 @@ func (s *state) load(q queueName) (r record, err error) {
 	return r, err
 }
 
-// get leaves into unchanged if the key is missing.
+// get decodes a stored value. If the key is missing, the destination is unchanged.
 func (s *state) get(key []byte, into any) error {
 	return s.db.View(func(tx *bolt.Tx) error {
 		bucket := tx.Bucket(stateBucket)

@@ -45,7 +45,7 @@ func (v *mover) countStream(ctx context.Context, j *job) (err error) {
 // streamProgress follows the offsets of one pass. It advances only over messages that Warren has confirmed without a gap.
 type streamProgress struct {
 	progress  record
-	confirmed map[uint64]bool // tags behind an unconfirmed one
+	confirmed map[uint64]bool // confirmed tags that follow an unconfirmed one
 
 	mu       sync.Mutex // send runs on the receiving goroutine
 	inFlight []streamDelivery
@@ -83,5 +83,5 @@ func (r *record) advance(offset int64) {
 	r.Moved++
 }
 
-// gaps counts the offsets of a stream that the source did not deliver. Only its length reveals those at either end.
+// gaps counts the stream offsets that the source did not deliver. Gaps at either end show only in the stream's length.
 func (j *job) gaps() int64 { return max(j.Skipped, j.streamLength-j.Moved-j.source.messages) }

@@ -107,7 +107,7 @@ func (m *Migration) isSampled(j *job) bool {
 	return !m.source.isWarren() && (j.isStream() || j.listed.Type == "quorum")
 }
 
-// awaitTotals updates the jobs' totals after the last move, and waits while a sample may be older than that.
+// awaitTotals updates the jobs' totals after the last move. It waits while a sample may predate that move.
 func (m *Migration) awaitTotals(ctx context.Context) error {
 	for began := time.Now(); ; {
 		waited := time.Since(began)

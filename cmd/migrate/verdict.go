@@ -12,7 +12,7 @@ const (
 	acceptRemedy = "; if that is expected, migrate again with --accept-missing"
 )
 
-// expectation is what a run found at the source before it moved anything. The result must account for it.
+// expectation describes a source queue before the run moved any messages. The result must account for all of them.
 type expectation struct {
 	messages int64 // including those that earlier runs moved
 	shared   bool  // other clients have consumed from the queue during this run
@@ -31,7 +31,7 @@ func (j *job) compare() (q QueueResult, matches bool) {
 		return q, false
 	case !j.counted:
 		q.Remaining, q.Uncounted = j.listed.Messages, !t.known()
-		// Such a queue is harmless only if it is known to be empty, and its client declares a new one.
+		// A skipped queue is harmless only if it is known to be empty and its client will declare a new one.
 		if q.Uncounted || q.Remaining > 0 || j.Unchecked || (!j.listed.Exclusive && !j.isServerNamed()) {
 			q.add(Incomplete, j.problem)
 		}

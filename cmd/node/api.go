@@ -51,7 +51,7 @@ func (n *Node) Drain(ctx context.Context) error { return n.drainer.Drain(ctx) }
 // Revive takes the node out of maintenance mode.
 func (n *Node) Revive(ctx context.Context) error { return n.drainer.Revive(ctx) }
 
-// Close closes the client connection with a name, and reports whether it existed.
+// Close closes the named client connection, and reports whether it existed.
 func (n *Node) Close(name, reason string) bool { return n.clients.Close(name, reason) }
 
 // Channels counts the channels of a user.

@@ -13,7 +13,8 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// assembleCapture serves this node's replicas to backups, and returns the functions by which it takes its own.
+// assembleCapture makes this node's replicas available to backups, and returns the functions with which this node takes
+// a backup.
 func (b *builder) assembleCapture() (management.CaptureFunc, management.CutFunc) {
 	service := capture.New(capture.Config{
 		Self: b.cluster.Self.Node, Group: b.cluster.Host.Group, Conn: b.conns.Conn, NodeName: security.NodeName,

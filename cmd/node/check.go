@@ -55,8 +55,7 @@ func (c *Config) checkLimits() error {
 	return errors.Join(errs...)
 }
 
-// checkClientLimits repeats the checks of validateClientLimits that a setting can fail, in
-// order to name that setting.
+// checkClientLimits repeats some checks of validateClientLimits, so that the error can name the invalid setting.
 func (c *Config) checkClientLimits() error {
 	errs := []error{c.checkFrameSizes()}
 	if limit := math.MaxUint16 * time.Second; c.Heartbeat > limit {

@@ -129,7 +129,8 @@ type Config struct {
 	DiskFreeLimit alarm.Limit
 	MemoryLimit   func(bytes uint64)
 
-	// StallTimeout is how long the disk may stall before the node exits: 60 s. Leadership moves away after 1 s.
+	// StallTimeout is how long the disk may stall before the node exits. Default: 60 s. Leadership moves away after 1
+	// s.
 	StallTimeout time.Duration
 
 	// CacheBytes is the size of the log's memory cache. Default: 48 MiB.
@@ -153,8 +154,8 @@ type Config struct {
 	// confirms gets a basic.nack. Default: 30 s. Negative: no limit.
 	PublishTimeout time.Duration
 
-	// TransientBytes limits the memory for the messages of this node's transient queues. From half of
-	// it on, the oldest are spilled to disk. Default: an eighth of the node's memory, at most 64 MiB.
+	// TransientBytes limits the memory for the messages of this node's transient queues. Above half of the limit, the
+	// oldest are spilled to disk. Default: an eighth of the node's memory, at most 64 MiB.
 	TransientBytes uint64
 
 	// SnapshotRate limits the total rate at which this node sends snapshots. Default: 128 MiB per second.
@@ -342,7 +343,7 @@ type Log interface {
 	Published() <-chan logs.Line
 }
 
-// spillDirectory is where in the data directory transient messages are spilled to.
+// spillDirectory is the subdirectory of the data directory for spilled transient messages.
 const spillDirectory = "transient"
 
 func (c *Config) path(elem ...string) string {

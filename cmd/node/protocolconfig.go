@@ -51,8 +51,8 @@ type Listeners struct {
 type WebListeners struct {
 	Listeners
 	TLSBacklog int
-	TLS        tlsfiles.Files // without a certificate: that of AMQP clients
-	Path       string         // "/ws"
+	TLS        tlsfiles.Files // defaults to the AMQP listener's certificate
+	Path       string         // default: "/ws"
 	HSTS       string         // the Strict-Transport-Security header
 
 	Origins       []string
@@ -81,7 +81,7 @@ func (p *Protocols) transports() []transport {
 	}
 }
 
-// enablingFlags returns, for each plugin that the configuration turns on, the flag of a setting that does so.
+// enablingFlags maps each plugin that the configuration enables to the flag of an enabling setting.
 func (p *Protocols) enablingFlags() map[string]string {
 	flags := make(map[string]string)
 	for _, name := range p.Plugins {
@@ -242,8 +242,8 @@ func (c *Config) pluginErrors(names []string) error {
 	return errors.Join(errs...)
 }
 
-// CheckPlugins reports the errors in the optional protocols that Check leaves out because the node starts despite them.
-// enabled concerns the plugins that a file turns on, and disabled those that are off.
+// CheckPlugins reports the non-fatal errors in the optional protocols, which Check omits. enabled holds the errors of
+// plugins that a file turns on, and disabled holds those of plugins that are off.
 func (c Config) CheckPlugins() (enabled, disabled error) {
 	c = c.withDefaults()
 	on := plugins.WithDependencies(c.Protocols.Configured())

@@ -78,7 +78,7 @@ func (b *builder) startPlugins(p *parts, broker *core.Broker, sockets *listener.
 	return nil
 }
 
-// validOr replaces invalid settings. The plugin that has them never starts, but the node must.
+// validOr replaces invalid settings, so that the node can start. The affected plugin stays off.
 func validOr[T interface{ Validate() error }](settings, defaults T) T {
 	if settings.Validate() != nil {
 		return defaults

@@ -29,7 +29,7 @@ import (
 func (b *builder) assembleQueues(incarnation string) (err error) {
 	b.cluster.Liveness = b.newLiveness()
 	b.conns.WatchDead(func(id string) {
-		if !b.conns.Up(id) { // otherwise it has restarted, and Dead would mark the new process
+		if !b.conns.Up(id) { // a connected node has restarted, and Dead would mark its new process
 			b.cluster.Liveness.Dead(id)
 		}
 	})

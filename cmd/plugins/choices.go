@@ -17,7 +17,7 @@ const (
 	disabledFile = "disabled_plugins"
 )
 
-// Choices are what an operator has chosen with rabbitmq-plugins.
+// Choices are the plugins that an operator has enabled or disabled with rabbitmq-plugins.
 type Choices struct {
 	// Enabled also holds built-in plugins. They are always active, but tools such as Ansible compare
 	// the list with their desired state.
@@ -60,8 +60,8 @@ func (c Choices) Explicit(configured []string) []string {
 	return union(c.Enabled, Without(configured, c.Disabled))
 }
 
-// Pruned drops the disabled plugins that the configuration does not turn on, so that a later change of the
-// configuration is not overridden by an old command that had no effect on it.
+// Pruned drops the disabled plugins that the configuration does not turn on. Otherwise an old disable command would
+// override a later change of the configuration.
 func (c Choices) Pruned(configured []string) Choices {
 	c.Disabled = among(c.Disabled, configured)
 	return c

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	touchBytes = 256 << 20 // the most of the idle heap that is allocated again
+	touchBytes = 256 << 20 // maximum amount of idle heap to allocate again
 	touchPiece = 32 << 10  // gets pages of its own, and fits into most gaps between used pages
 )
 

@@ -13,7 +13,7 @@ import (
 )
 
 // The command is used when memory is low, so it must not make the idle heap resident.
-func TestReleasingTheHeapDoesNotTouchIt(t *testing.T) {
+func TestReleasingTheHeapDoesNotMakeIdlePagesResident(t *testing.T) {
 	const idle = 128 << 20
 	runtime.KeepAlive(make([]byte, idle))
 	debug.FreeOSMemory()

@@ -1,5 +1,5 @@
-// Package process holds what concerns the server's operating system process: its PID file, its
-// open files, and returning memory to the system.
+// Package process manages the server's operating system process: its PID file, its open files, and returning memory to
+// the system.
 package process
 
 import (

@@ -112,9 +112,9 @@ func (d definition) String() string {
 	return b.String()
 }
 
-// equal compares two definitions of one object. It ignores whether a shovel or upstream is paused, the limits of
-// a virtual host, which are also a parameter, and a queue's x-queue-type, which an import may add and "type" repeats.
-// It also ignores the fields of an exact export, because a client that declares the same queue again may differ in them.
+// equal compares two definitions of one object. It ignores the paused state of a shovel or upstream, virtual host
+// limits (also stored as a parameter), and x-queue-type (an import may add it, and "type" repeats it). It also ignores
+// the extra fields of an exact export, which can change when a client redeclares the same queue.
 func (d definition) equal(other definition) bool {
 	a, b := maps.Clone(d.fields), maps.Clone(other.fields)
 	for _, fields := range []map[string]any{a, b} {
@@ -201,7 +201,8 @@ func withAutoDeleted(deleted map[restore.Name]bool, all []definition) map[restor
 
 // choose returns the definitions in the scope, and those outside it that they need.
 func (s scope) choose(all []definition) (inside, needed []definition) {
-	// A queue brings the bindings that were deleted with it, such as those to the internal exchange of a federation link.
+	// Restoring a queue also restores the bindings that were deleted with it, such as those to a federation link's
+	// internal exchange.
 	bound := withAutoDeleted(map[restore.Name]bool{{VHost: s.vhost, Name: s.queue}: true}, all)
 	users, sources := make(map[string]bool), make(map[restore.Name]bool)
 	for _, d := range all {
@@ -215,7 +216,7 @@ func (s scope) choose(all []definition) (inside, needed []definition) {
 		name, named := d.name()
 		_, destination := d.ends()
 		switch {
-		case d.list == "global_parameters" && d.text("name") == "internal_cluster_id": // it is this cluster's own
+		case d.list == "global_parameters" && d.text("name") == "internal_cluster_id": // the cluster keeps its own ID
 		case s.vhost == "", s.queue == "" && d.vhost() == s.vhost:
 			inside = append(inside, d)
 		case s.queue == "":

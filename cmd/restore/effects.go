@@ -36,7 +36,7 @@ func (p *planner) checkEffects() {
 	if len(c.survivors) == 0 {
 		return
 	}
-	for again := true; again; { // without one policy, another one of the backup may apply
+	for again := true; again; { // removing one policy may let another policy of the backup apply
 		again = c.checkPolicies()
 	}
 	c.checkParameters()
@@ -136,7 +136,7 @@ func (c effectCheck) checkParameters() {
 		return true
 	})
 	for i, d := range c.definitions {
-		if d.list == "vhosts" && unlimited[d.vhost()] { // it repeats the parameter
+		if d.list == "vhosts" && unlimited[d.vhost()] { // the virtual host entry repeats the limits parameter
 			c.definitions[i] = d.with("limits", nil)
 		}
 	}

@@ -44,7 +44,7 @@ func policyOf(name, definition string) string {
 	return fmt.Sprintf(`,"policies":[{"name":%q,"pattern":"","definition":{%s}}]`, name, definition)
 }
 
-func TestConflictsAreFoundByEffect(t *testing.T) {
+func TestDefinitionsThatAffectExistingQueuesAreConflicts(t *testing.T) {
 	const (
 		bound  = `,"bindings":[{"source":"x","destination":"other"}]`
 		random = `,"exchanges":[{"name":"x","type":"x-random"}]`

@@ -12,7 +12,7 @@ import (
 type export struct {
 	definitions []definition
 	exclusive   []definition // exclusive queues and their bindings
-	exact       bool         // it has argument types and the order of bindings; earlier releases wrote neither
+	exact       bool         // includes argument types and the order of bindings; earlier releases wrote neither
 }
 
 func parseExport(text []byte) (e export, err error) {
@@ -45,7 +45,7 @@ func (e export) adapt(live export, queues []restore.Queue) error {
 	case e.exact || !live.exact:
 		return nil
 	}
-	// An existing object that looks the same in plain JSON has the types that the backup lacks.
+	// If an existing object is equal in plain JSON, it supplies the argument types that the backup lacks.
 	existing, paused := make(map[string]definition), make(map[restore.Name]bool)
 	for _, d := range live.definitions {
 		if d.fields["typed_arguments"] != nil || d.fields["legacy_arguments"] != nil {

@@ -85,8 +85,8 @@ func (d definition) isSkippedExchange() bool {
 	return d.list == "exchanges" && (name == "" || strings.HasPrefix(name, "amq."))
 }
 
-// checkQueueLimits follows the import. A virtual host without a limit gets the backup's limit only after its queues,
-// and one that would exceed its limit gets none of its new queues.
+// checkQueueLimits applies the same rules as the import. A virtual host without a limit gets the backup's limit only
+// after its queues are created. A virtual host that would exceed its limit gets none of its new queues.
 func (p *plan) checkQueueLimits(c cluster) error {
 	limits, queues, existing := make(map[string]int64), make(map[string]int64), make(map[string]bool)
 	deleted := make(map[[2]string]bool)

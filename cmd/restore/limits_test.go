@@ -57,7 +57,7 @@ func TestClusterLimitsCountOnlyWhatTheRestoreDeclares(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name, cluster, backup string
-		used                  uint64 // of 20 exchanges
+		used                  uint64 // number of existing exchanges; the limit is 20
 		refused               bool
 	}{
 		{name: "a new virtual host fits", backup: x + `, "vhosts": [{"name": "v"}]`, used: 12},

@@ -28,9 +28,9 @@ type risk struct {
 	saved, now queue.Settings
 	noRoute    string // describes a missing dead-letter route
 
-	// These describe its messages in the backup.
+	// These fields describe the queue's messages in the backup.
 	messages, bytes, deadLetters int64
-	oldest                       time.Duration // age at the horizon
+	oldest                       time.Duration // age of the oldest message at the end of lossHorizon
 	expiring                     bool          // a message's own TTL ends before the horizon
 }
 
@@ -145,7 +145,7 @@ func (r *risk) add(m *backup.Message, now time.Time) {
 	case backup.DeadLettered:
 		r.deadLetters++
 		return
-	case backup.Scheduled: // limits apply from its release
+	case backup.Scheduled: // limits apply only after the message is released
 		age = min(now.Add(lossHorizon).Sub(time.UnixMilli(m.Due)), lossHorizon)
 		if age < 0 {
 			return

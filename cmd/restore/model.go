@@ -17,7 +17,7 @@ import (
 // model computes the effective settings and the routes that a set of definitions results in.
 type model struct {
 	objects  map[restore.Name]definition   // queues and exchanges
-	from     map[restore.Name][]definition // bindings by source, in order; one that is in two lists is there twice
+	from     map[restore.Name][]definition // bindings by source, in order; a binding in two merged lists appears twice
 	policies map[policyScope]policy.Set
 	origins  map[*policy.Policy]definition
 }
@@ -85,7 +85,7 @@ func withNumbers(v any) spec.Object {
 	return object
 }
 
-// inputs returns what the settings of a queue or an exchange are computed from.
+// inputs returns the values that determine the settings of a queue or an exchange.
 func (m *model) inputs(n restore.Name) (arguments map[string]any, user, operator *policy.Policy) {
 	arguments = withNumbers(m.objects[n].fields["arguments"])
 	kind := policy.KindOf(arguments)
@@ -135,8 +135,9 @@ func (m *model) routingType(exchange restore.Name) string {
 	return x.RoutingType()
 }
 
-// reach returns the queues that a message can reach from an exchange. A nil key stands for any routing key. Only direct
-// and topic exchanges compare it, so the result may have too many queues, but it lacks none that has a binding.
+// reach returns the queues that a message can reach from an exchange. A nil key stands for any routing key. The key is
+// matched only for direct and topic exchanges, so the result may include extra queues, but omits no reachable bound
+// queue.
 func (m *model) reach(exchange restore.Name, key *string) (queues []restore.Name) {
 	seen := make(map[restore.Name]bool)
 	for next := []restore.Name{exchange}; len(next) > 0; next = next[1:] {

@@ -10,7 +10,7 @@ const maxPasses = 32
 type loadOrder struct {
 	model  *model
 	filled map[restore.Name]bool   // the queues that have records to load
-	pass   map[restore.Name]int    // 0 while it is computed, which ends a cycle
+	pass   map[restore.Name]int    // 0 while being computed, which stops the recursion in a cycle
 	after  map[deadLetterRoute]int // the first pass after all targets of a route; many queues share one route
 }
 

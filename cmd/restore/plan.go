@@ -15,8 +15,8 @@ type plan struct {
 
 	deletions   []restore.Queue // queues and exchanges
 	definitions []definition
-	bindings    []definition // imported once the queues have begun, so that no routed message takes a stream's offset
-	login       []definition // the user of the requests, imported last because its password may change
+	bindings    []definition // imported after the queues' restore has begun, so that no routed message takes a stream's offset
+	login       []definition // the user running the restore, imported last because its password may change
 	queues      []restore.Queue
 	passes      [][]restore.Queue // the same queues, in the order in which they are loaded
 	complete    int               // queues that an earlier run has restored
@@ -25,7 +25,7 @@ type plan struct {
 // cluster is the state of the target.
 type cluster struct {
 	export
-	queues                    map[restore.Name]restore.Status // of the queues that are restored
+	queues                    map[restore.Name]restore.Status // status of the queues being restored
 	defaultUser, defaultVHost string
 	maxImportBytes            int64
 	limits                    map[string]restore.Limit // by the name of the list that they apply to
@@ -100,14 +100,14 @@ func (p *planner) delete(n restore.Name) {
 	}
 }
 
-// addInside adds a definition in the scope. Equal ones are imported too, because a deletion may remove them.
+// addInside adds a definition in the scope. Unchanged definitions are imported too, because a deletion may remove them.
 func (p *planner) addInside(d definition) {
 	old, exists := p.existing[d.String()]
 	differs := exists && !d.equal(old)
 	isLogin := d.list == "users" && d.text("name") == p.opts.User
 	name, named := d.name()
 	if d.list == "vhosts" && p.opts.KeepDefinitions && len(old.limits()) > 0 {
-		d = d.with("limits", nil) // they would replace the parameter
+		d = d.with("limits", nil) // these limits would replace the limits parameter
 	}
 	switch {
 	case !differs:

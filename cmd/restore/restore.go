@@ -38,7 +38,7 @@ type Options struct {
 	VHost, Queue string // Queue requires VHost
 	Overwrite    bool
 	DryRun       bool   // stop after the check for conflicts
-	User         string // whom the requests log in as; "" on the control socket
+	User         string // the user that the requests log in as; "" on the control socket
 
 	// KeepDefinitions leaves out the definitions that differ from existing ones or would change existing queues.
 	KeepDefinitions bool
@@ -50,19 +50,19 @@ type Options struct {
 	Progress func(phase string, offset int64)
 }
 
-// Result says what the cluster has of the backup, including the work of earlier runs.
+// Result describes how much of the backup is restored, including the work of earlier runs.
 type Result struct {
 	Definitions int            `json:"definitions"`
 	Replaced    int            `json:"replaced"`         // queues and exchanges that were deleted first
-	Queues      int            `json:"queues"`           // that are complete
-	Skipped     int            `json:"already_complete"` // how many of those were complete before this run
-	Messages    uint64         `json:"messages"`         // of the complete queues
+	Queues      int            `json:"queues"`           // fully restored queues
+	Skipped     int            `json:"already_complete"` // queues that were complete before this run
+	Messages    uint64         `json:"messages"`         // messages in the fully restored queues
 	BodyBytes   uint64         `json:"body_bytes"`
 	Retained    restore.Counts `json:"mqtt_retained"`
 	Sessions    restore.Counts `json:"mqtt_sessions"`
 	Checkpoints restore.Counts `json:"link_checkpoints,omitzero"`
 	Incomplete  []Incomplete   `json:"incomplete"`
-	Failures    []string       `json:"failures"` // of definitions, MQTT records and checkpoints
+	Failures    []string       `json:"failures"` // definitions, MQTT records and checkpoints that failed
 }
 
 // Incomplete is a queue that lacks messages of the backup.
@@ -175,7 +175,7 @@ func (r *run) plan(ctx context.Context) (plan, error) {
 	return p, p.checkLimits(c)
 }
 
-// chooseScope narrows the selection to what the backup was made of, and checks that the backup has it.
+// chooseScope narrows the selection to the backup's own scope, and checks that the backup contains the selection.
 func (r *run) chooseScope(all []definition) error {
 	made := scope{r.summary.Header.VHost, r.summary.Header.Queue}
 	r.scope = scope{cmp.Or(r.VHost, made.vhost), cmp.Or(r.Queue, made.queue)}
@@ -226,7 +226,8 @@ func (r *run) apply(ctx context.Context, p *plan) error {
 	if err := r.importDefinitions(ctx, p.bindings); err != nil {
 		return err
 	}
-	// Before the long step, so that a restore that is resumed without --overwrite has already replaced them.
+	// Load the checkpoints before the slow queue upload, so that they are already replaced if the restore is resumed
+	// without --overwrite.
 	if err := r.loadCheckpoints(ctx); err != nil {
 		return err
 	}
@@ -333,7 +334,7 @@ func (r *run) importDefinitions(ctx context.Context, list []definition) error {
 	return nil
 }
 
-// refreshStatus asks what an interrupted restore has loaded.
+// refreshStatus queries the progress of an interrupted restore.
 func (r *run) refreshStatus(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), statusTimeout)
 	defer cancel()

@@ -17,7 +17,7 @@ type ring struct {
 	savedExclusive, liveExclusive int
 }
 
-// planRings replaces the planned bindings of each ring with those that keep its keys.
+// planRings replaces the planned bindings of each ring with bindings that preserve its mapping of keys to queues.
 func (p *planner) planRings() {
 	saved, live, planned := newModel(p.backup.definitions), newModel(p.cluster.definitions), newModel(p.bindings)
 	savedExclusive, liveExclusive := newModel(p.backup.exclusive), newModel(p.cluster.exclusive)
@@ -69,7 +69,8 @@ func (p *planner) planRing(r ring) []definition {
 	return order
 }
 
-// arrange returns the fixed bindings in their order, with each other planned one behind its predecessor in the backup.
+// arrange keeps the fixed bindings in order, and inserts every other planned binding after its predecessor in the
+// backup.
 func (r ring) arrange(fixed []definition) []definition {
 	isFixed, isPlanned := identities(fixed), identities(r.planned)
 	behind, predecessor := make(map[string][]definition), ""
@@ -87,7 +88,7 @@ func (r ring) arrange(fixed []definition) []definition {
 	return order
 }
 
-// keyWarning says why a key may not go to the queue that has its earlier messages.
+// keyWarning explains why a routing key might no longer reach the queue that holds its earlier messages.
 func (r ring) keyWarning(order []definition, exact, inUse bool) string {
 	const consequence = ", so a key may go to another queue than its restored messages; if order matters, consume those before publishers start"
 	ordered, grows := r.kind == topology.ConsistentHash, len(order) > len(r.live)

@@ -16,7 +16,8 @@ import (
 const Format1Warning = "the backup has format 1, which clusters below level 4 write; " +
 	"it has no deduplication windows, unfinished MQTT QoS 2 exchanges or shovel progress"
 
-// checkFormat finds out whether the node can restore the backup, before a request has fields that it may not know.
+// checkFormat checks that the node can restore the backup. It runs before any request with fields that an older node
+// may not know.
 func (r *run) checkFormat(ctx context.Context) error {
 	report, err := r.step(ctx, "check", nil)
 	if err != nil {
@@ -45,8 +46,8 @@ func (r *run) restoresCheckpoint(c *backup.Checkpoint) bool {
 	return r.scope.queue == "" && r.scope.has(restore.Name{VHost: c.VHost})
 }
 
-// pauseShovels stops the shovels whose progress is overwritten. A running one would take its restored stream for a new
-// one, and forward all of it again.
+// pauseShovels stops the shovels whose progress is overwritten. A running shovel would treat its restored stream as
+// new, and forward all of it again.
 func (r *run) pauseShovels(ctx context.Context) error {
 	for _, c := range r.summary.Checkpoints {
 		if !r.Overwrite || c.Kind != workerstate.Shovel || !r.restoresCheckpoint(&c) {

@@ -17,7 +17,7 @@ import (
 // closes an upload that is idle for a minute.
 const keepAliveInterval = 10 * time.Second
 
-// loadQueues sends the queues that have begun and are not complete.
+// loadQueues uploads the queues whose restore has begun but is not complete.
 func (r *run) loadQueues(ctx context.Context, passes [][]restore.Queue) error {
 	for _, queues := range passes {
 		if err := r.loadPass(ctx, queues); err != nil {

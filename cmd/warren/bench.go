@@ -36,7 +36,7 @@ func benchCommand() *cobra.Command {
 		Use:   "bench",
 		Short: "Measure the throughput and latency of an AMQP 0-9-1 broker",
 		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) > 0 { // not quoted, because it is probably a URL with a password
+			if len(args) > 0 { // the error omits the argument, which is probably a URL with a password
 				return errors.New("bench takes no arguments; pass the broker's address with --url")
 			}
 			return nil
@@ -106,7 +106,7 @@ func (o *benchOptions) resolve(flags *pflag.FlagSet) (err error) {
 	return err
 }
 
-// splitURLs splits comma-separated lists. A comma that no scheme follows is part of a password or name.
+// splitURLs splits comma-separated lists. A comma that is not followed by a scheme is part of a password or name.
 func splitURLs(lists []string) (urls []string) {
 	for _, list := range lists {
 		for i, part := range strings.Split(list, ",") {
@@ -146,8 +146,8 @@ func (o *benchOptions) loadTLS() (*tls.Config, error) {
 }
 
 func runBench(cmd *cobra.Command, o *benchOptions) error {
-	// A closed pipe must not end the process before it has deleted its queues. A second Ctrl-C may,
-	// but not at once: timeout(1) and some other wrappers deliver each signal twice.
+	// A closed pipe must not end the process before it has deleted its queues. A second Ctrl-C ends it, but not
+	// immediately after the first, because timeout(1) and some other wrappers deliver each signal twice.
 	signal.Ignore(syscall.SIGPIPE)
 	defer context.AfterFunc(cmd.Context(), func() {
 		time.AfterFunc(time.Second, func() { signal.Reset(os.Interrupt, syscall.SIGTERM) })

@@ -150,8 +150,8 @@ func (d *dev) follow(ctx context.Context) error {
 	}
 }
 
-// lockDataDir locks the data directory for the cluster whose management UI is at page. If it is already locked, the error
-// names the process.
+// lockDataDir locks the data directory. page is the address of the cluster's management UI. If the directory is already
+// locked, the error names the process that holds it.
 func lockDataDir(data, page string) (*os.File, error) {
 	if err := os.MkdirAll(data, 0o750); err != nil {
 		return nil, err

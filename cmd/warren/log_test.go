@@ -59,7 +59,7 @@ func writeRest(t *testing.T, folder string) error {
 	return errors.Join(err, s.Close())
 }
 
-// writeDefinitions creates a meta store with one entry, and calls more to add to it.
+// writeDefinitions creates a meta store with one entry. The callback can add further data.
 func writeDefinitions(folder string, more func(meta.Stores) error) error {
 	stores, db, err := meta.OpenStores(folder)
 	if err != nil {

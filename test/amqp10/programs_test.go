@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/test/compat/transcript"
 )
 
-// python is Debian's, which has Proton.
+// python is Debian's Python interpreter, which has Qpid Proton.
 const python = "/usr/bin/python3"
 
 // run runs a client program and returns its output.

@@ -87,8 +87,8 @@ func (s *script) outcome(sender *amqp.Sender, m *amqp.Message) string {
 	return describeState(state)
 }
 
-// refusal is outcome for an invalid message. RabbitMQ can release the message before it detaches the link,
-// so the message is repeated until the client sees another result.
+// refusal is like outcome, for an invalid message. RabbitMQ can release the message before it detaches the link, so the
+// message is resent until the client sees another result.
 func (s *script) refusal(sender *amqp.Sender, m *amqp.Message) string {
 	for {
 		if outcome := s.outcome(sender, m); outcome != "released" {

@@ -46,7 +46,7 @@ func titleOf(workload string) string {
 
 // The assumptions of the estimate for larger clusters, per node. docs/start/benchmarks.md explains them.
 const (
-	assumedCores     = 4      // busy
+	assumedCores     = 4      // fully used CPU cores
 	assumedDisk      = 500e6  // bytes per second
 	assumedNetwork   = 1250e6 // bytes per second
 	assumedFootprint = 1200   // bytes per copy of a 1 KiB message

@@ -63,7 +63,7 @@ type Messenger interface {
 // PublishFunc sends one message without waiting for its confirm.
 type PublishFunc func(routingKey string, body []byte) error
 
-// Routing is the way from a publisher to the queues. The values are AMQP exchange types.
+// Routing selects how messages reach the queues. The values are AMQP exchange types.
 type Routing string
 
 const (
@@ -92,7 +92,7 @@ type Topology struct {
 	Transient  bool // exclusive, non-durable queues
 	NoConsumer bool // the queues will have no consumers
 	Protocol   Protocol
-	QoS        uint8 // of MQTT
+	QoS        uint8 // MQTT QoS level
 }
 
 // Queue returns the name of a queue.

@@ -36,7 +36,7 @@ const (
 	backlogStep = 500_000
 	backlogSize = 12 // bytes per message; larger messages would take much longer and need gigabytes of disk space
 
-	sustainedShare = 0.8 // of the offered load that must be confirmed
+	sustainedShare = 0.8 // fraction of the offered load that must be confirmed
 )
 
 // curve is a series of measurements on one cluster.
@@ -46,7 +46,7 @@ type curve struct {
 	measure func(c *curveRun, ctx context.Context, x int) (Result, error)
 }
 
-// curveRun is the state of one broker's way along a curve.
+// curveRun tracks one broker's progress along a curve.
 type curveRun struct {
 	*session
 	duration  time.Duration

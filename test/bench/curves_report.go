@@ -102,7 +102,7 @@ func kilobytesPerUnit(samples []Result) float64 {
 	return 1000 * (last.megabytes() - first.megabytes()) / float64(last.X-first.X)
 }
 
-// peakAboveIdle returns the most megabytes by which any node ever exceeded its memory use in the first sample.
+// peakAboveIdle returns the largest memory growth of any node since the first sample, in megabytes.
 func peakAboveIdle(samples []Result) float64 {
 	var peak int64
 	for _, s := range samples {

@@ -15,8 +15,8 @@ import (
 const (
 	// connectLimit is the time that a broker has to accept the idle MQTT connections.
 	connectLimit = 30 * time.Second
-	// settleDelay lets a broker free the garbage of the logins. RabbitMQ hibernates a connection's process after 1 s, and
-	// Warren returns spare memory within 20 s.
+	// settleDelay lets a broker free the memory used by the logins. RabbitMQ hibernates a connection's process after 1
+	// s, and Warren returns spare memory within 20 s.
 	settleDelay = 22 * time.Second
 )
 

@@ -12,7 +12,7 @@ import (
 // Result is one sample: one workload, measured once on one broker.
 type Result struct {
 	Broker   string `json:"broker"`
-	Workload string `json:"workload"` // or the name of a curve
+	Workload string `json:"workload"` // name of the workload or curve
 	Round    int    `json:"round,omitempty"`
 	Error    string `json:"error,omitempty"` // if set, the sample has no valid figures
 
@@ -26,9 +26,9 @@ type Result struct {
 	Backlog         int64         `json:"backlog"`              // deliveries of confirmed messages that were outstanding when publishing ended
 	P50             time.Duration `json:"p50_ns"`               // from the intended send time to the confirm
 	P99             time.Duration `json:"p99_ns"`
-	CPU             float64       `json:"cpu_us"`        // microseconds of all nodes, divided by Count
-	ClientCPU       float64       `json:"client_cpu_us"` // microseconds of the load generator, divided by Count
-	IdlePercent     float64       `json:"idle_percent"`  // of one core, for all nodes
+	CPU             float64       `json:"cpu_us"`        // CPU microseconds of all nodes, divided by Count
+	ClientCPU       float64       `json:"client_cpu_us"` // CPU microseconds of the load generator, divided by Count
+	IdlePercent     float64       `json:"idle_percent"`  // idle CPU use of all nodes, as a percentage of one core
 	NodeRSS         []int64       `json:"node_rss"`      // bytes per node when publishing ended
 
 	// The growth of the resident memory of all nodes, divided by Count: after the last client has connected, and after a pause.

@@ -39,7 +39,7 @@ func startSession(ctx context.Context, b Broker) (*session, error) {
 		return nil, fmt.Errorf("start %s: %w", b.Title, err)
 	}
 	s := &session{Cluster: c}
-	// Short-lived processes of the start must be gone before the meter lists the processes.
+	// Short-lived startup processes must exit before the meter lists the processes.
 	if err := wait.Sleep(ctx, 200*time.Millisecond); err != nil {
 		return nil, errors.Join(err, s.close())
 	}
@@ -96,8 +96,8 @@ func (s *session) isolate(ctx context.Context) error {
 	return nil
 }
 
-// eachQueue calls do for the queues from first up to t.Queues, each on a connection to the queue's leader.
-// It starts no call after a nonzero deadline, and returns the number of queues from first up to the first one that it skipped.
+// eachQueue calls do for the queues in [first, t.Queues), each on a connection to the queue's leader. It starts no call
+// after a nonzero deadline, and returns how many queues it handled before it skipped one.
 func (s *session) eachQueue(t Topology, first int, deadline time.Time, do func(c Client, queue int) error) (int, error) {
 	skipped := make([]int, min(declareConnections, t.Queues-first))
 	var failed atomic.Bool

@@ -7,7 +7,7 @@ import (
 	"strconv"
 )
 
-// summary condenses the samples of one figure.
+// summary summarizes the samples of one metric.
 type summary struct {
 	median float64
 	spread float64 // half the range of the samples, as a share of the median

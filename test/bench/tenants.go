@@ -20,14 +20,15 @@ import (
 
 const (
 	tenantRate   = 500 // messages per second of the measured tenant
-	tenantPhases = 4   // with a flood, and as many without one
+	tenantPhases = 4   // number of phases with a flood, and also without one
 
 	floodRate        = 200       // messages per second
 	floodBytes       = 128 * kib // small, because a publisher slows down as it nears the quota
 	floodConnections = 2
 	// floodQueues is twice the number of groups that a node leads, so that the flood reaches the measured tenant's group.
 	floodQueues = 8
-	// A flood must stay within its quota for one holdInterval before the measurement begins, and must do so within holdLimit.
+	// The measurement begins once a flood has stayed within its quota for holdInterval. holdLimit limits the wait for
+	// that.
 	holdInterval = 500 * time.Millisecond
 	holdLimit    = 30 * time.Second
 )
@@ -186,7 +187,7 @@ func (f *flood) checkHeld(q quota, do func() error) error {
 		return err
 	}
 	admitted, elapsed := f.confirmed.Load()-before, time.Since(start)
-	const burst = 2 * time.Second // of the quota's rate
+	const burst = 2 * time.Second // allowed burst, as time at the quota's rate
 	switch {
 	case len(f.failed) > 0:
 		return fmt.Errorf("the flood ended: %w", <-f.failed)

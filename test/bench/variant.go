@@ -26,7 +26,7 @@ type variant struct {
 	warmUp    int          // messages in addition to variantWarmUp
 
 	// The functions are optional.
-	headers func(n int) amqp.Table                     // of the nth message
+	headers func(n int) amqp.Table                     // returns the headers of the nth message
 	check   func(consumer int, d *amqp.Delivery) error // is called before each acknowledgement
 	probe   func(ch *amqp.Channel, queue string) error // proves on the drained queue that the feature is in effect
 
@@ -99,7 +99,7 @@ func selectors() *variant {
 	}
 }
 
-// firstDeliveries publishes messages and returns the IDs that a number of consumers receive if each takes only one message.
+// firstDeliveries publishes messages, lets each consumer take only one, and returns the IDs received.
 func firstDeliveries(ch *amqp.Channel, queue string, consumers int, messages ...amqp.Publishing) (map[string]bool, error) {
 	for _, m := range messages {
 		if err := ch.Publish("", queue, false, false, m); err != nil {

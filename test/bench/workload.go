@@ -7,7 +7,7 @@ type Workload struct {
 	Name       string // identifies the workload in flags and saved results
 	Kind       Kind
 	Protocol   Protocol
-	QoS        uint8 // of MQTT; 0 goes with Transient
+	QoS        uint8 // MQTT QoS level; use 0 with Transient
 	Size       int   // bytes per message body
 	Queues     int   // each has one consumer
 	Publishers int   // each has its own connection
@@ -28,7 +28,7 @@ type Kind int
 
 const (
 	Messages    Kind = iota // publish and consume
-	Idle                    // nothing
+	Idle                    // apply no load
 	Declare                 // declare queues, and leave them in the cluster
 	IdleClients             // connect idle MQTT clients
 )

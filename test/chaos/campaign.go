@@ -38,7 +38,7 @@ type campaign struct {
 	rec     *history.Recorder
 	bed     *testbed.Testbed
 	clients *workload.Clients
-	// mayExit is set by node number while a disk fault allows the process to stop itself.
+	// mayExit is indexed by node number. It is true while a disk fault allows the node's process to exit.
 	mayExit [maxNodes + 1]atomic.Bool
 }
 

@@ -11,9 +11,9 @@ import (
 // confirmed message. At most one node loses synced data at a time.
 type faultKind struct {
 	name              string
-	weight            int           // copies in the deck
+	weight            int           // relative frequency: the number of copies in the shuffled deck of faults
 	shortest, longest time.Duration // bounds of plannedFault.hold
-	// victims is how many nodes, beginning with a and b, may lose their transient queues.
+	// victims is how many nodes may lose their transient queues, starting with nodes a and b.
 	victims int
 	target  history.Gaps
 	script  func(*injection)
@@ -93,7 +93,7 @@ func holdFirewall(f *injection, blocks []testbed.Block) {
 	f.firewall()
 }
 
-// partition separates a from the other nodes. Clients still reach it.
+// partition separates node a from the other nodes. Clients still reach it.
 func partition(reject bool) func(*injection) {
 	return func(f *injection) {
 		f.outage(f.a)
@@ -101,7 +101,7 @@ func partition(reject bool) func(*injection) {
 	}
 }
 
-// oneWay blocks either what a sends or what it receives: all packets, or only its requests.
+// oneWay blocks either the outgoing or the incoming traffic of node a. It blocks all packets, or only requests.
 func oneWay(reject bool) func(*injection) {
 	return func(f *injection) {
 		outbound, requestsOnly := f.rng.IntN(2) == 0, f.rng.IntN(2) == 0
@@ -118,7 +118,7 @@ func oneWay(reject bool) func(*injection) {
 	}
 }
 
-// bridge separates a from b. Both still reach c, so every node is part of a majority.
+// bridge separates node a from node b. Both still reach node c, so every node is part of a majority.
 func bridge(reject bool) func(*injection) {
 	return func(f *injection) {
 		f.outage()
@@ -211,7 +211,8 @@ func bitFlipOld(f *injection) {
 
 const clockStepName = "clock-step"
 
-// clockStep sets a's wall clock forward or back. The final wait lets the others measure it again before the next step.
+// clockStep sets node a's wall clock forward or back. The final wait lets its peers measure the skew before the next
+// step.
 func clockStep(f *injection) {
 	offset := []time.Duration{time.Minute, 2 * time.Hour, 48 * time.Hour}[f.rng.IntN(3)]
 	f.outage()
@@ -222,8 +223,9 @@ func clockStep(f *injection) {
 	f.wait(5 * time.Second)
 }
 
-// metadataLag lets a miss changes of the definitions, and then reach only b. Among five nodes, a and b are a majority
-// of some queue groups but not of the meta group, so a can lead them and cannot catch up. Among three, the lag is brief.
+// metadataLag makes node a miss definition changes, and then lets it reach only node b. With five nodes, the two are a
+// majority of some queue groups but not of the meta group, so node a can lead but cannot catch up. With three, the lag
+// is brief.
 func metadataLag(f *injection) {
 	f.firewall(cut(true, f.a, f.others()...)...)
 	f.wait(f.hold)
@@ -239,7 +241,7 @@ func wipe(f *injection) {
 	f.start(f.a)
 }
 
-// wipeThenStop replaces a, and stops b as soon as a says that it is ready.
+// wipeThenStop replaces node a, and stops node b as soon as node a reports that it is ready.
 func wipeThenStop(f *injection) {
 	f.outage(f.a)
 	f.wipe(f.a)
@@ -264,7 +266,7 @@ func rollingRestart(f *injection) {
 	f.heal()
 }
 
-// partitionAndKill lets a fall behind, and then makes the cluster depend on it.
+// partitionAndKill lets node a fall behind, and then makes the cluster depend on it.
 func partitionAndKill(f *injection) {
 	f.firewall(cut(f.rng.IntN(2) == 0, f.a, f.others()...)...)
 	f.wait(f.hold)
@@ -275,8 +277,8 @@ func partitionAndKill(f *injection) {
 	f.start(f.b)
 }
 
-// pauseAndPowerLoss leaves the newest entries only on b's disk: a misses them, b loses power,
-// and c is paused while a and b form the majority.
+// pauseAndPowerLoss leaves the newest entries only on node b's disk. Node a misses them, node b loses power, and node c
+// is paused while the other two form the majority.
 func pauseAndPowerLoss(f *injection) {
 	f.pause(f.a)
 	f.wait(f.hold)
@@ -290,7 +292,7 @@ func pauseAndPowerLoss(f *injection) {
 	f.resume(f.c)
 }
 
-// freezeAndKill kills b while a cannot write.
+// freezeAndKill kills node b while node a cannot write.
 func freezeAndKill(f *injection) {
 	f.allowExit(f.a)
 	f.disks((*testbed.Disk).Freeze, f.a)

@@ -85,7 +85,7 @@ func (f *injection) resume(id int) {
 	f.each((*testbed.Node).Resume, id)
 }
 
-// allowExit excuses an exit of the node without a panic, until the cluster has recovered.
+// allowExit allows the node to exit, though not to panic, until the cluster has recovered.
 func (f *injection) allowExit(id int) { f.mayExit[id].Store(true) }
 
 // firewall replaces all rules. Without arguments it heals the network.
@@ -101,8 +101,8 @@ func cut(reject bool, node int, others ...int) (blocks []testbed.Block) {
 	return blocks
 }
 
-// powerOff stops nodes without a sign to their peers and discards their unsynced writes.
-// The firewall stays closed until the next call of firewall.
+// powerOff stops nodes without notifying their peers, and discards their unsynced writes. Their traffic stays blocked
+// until the next call of firewall.
 func (f *injection) powerOff(nodes ...int) {
 	var blocks []testbed.Block
 	for _, id := range nodes {

@@ -19,7 +19,7 @@ type plannedFault struct {
 	seed    uint64 // for any further choices
 }
 
-// others returns all nodes except a.
+// others returns all nodes except node a.
 func (p plannedFault) others() []int { return p.order[1:] }
 
 // victims returns the nodes that may lose their transient queues.
@@ -61,7 +61,7 @@ func plan(seed uint64, nodes int, kinds []faultKind) iter.Seq[plannedFault] {
 // that would cost a group its majority, which needs a forced recovery.
 type corruptNode int
 
-// aim makes the corrupt node the victim, order[0], of a fault that destroys data, until a wipe has cleared that node.
+// aim directs data-destroying faults at the corrupt node, by making it order[0], until a wipe has cleared that node.
 func (n *corruptNode) aim(k faultKind, order []int) {
 	wipes := strings.HasPrefix(k.name, "wipe")
 	if !wipes && !strings.HasPrefix(k.name, "bit-flip") {

@@ -18,7 +18,7 @@ const onPurpose = "container-security-context-user-group-id," + // 999 matches R
 	"container-image-pull-policy" // tags are immutable
 
 // kube-score checks for common mistakes. `make charts` installs it.
-func TestManifestsHaveNothingCritical(t *testing.T) {
+func TestManifestsPassCriticalKubeScoreChecks(t *testing.T) {
 	forEachVariant(t, func(t *testing.T, objects []string) {
 		objects = slices.DeleteFunc(objects, func(o string) bool {
 			return kind(o) == "Pod" || // the `helm test` pod is short-lived

@@ -76,7 +76,7 @@ func survivesNodeFailure(ctx context.Context, t *testing.T, w protocolCluster) {
 		t.Fatal(err)
 	}
 	check(t, w.Nodes[0].Kill())
-	// Subscribing again must not add the retained message, so this filter is another one.
+	// Use a different filter, so that subscribing again does not redeliver the retained message.
 	expect("retained\nqueued\nwill\n", command("mosquitto_sub", 1, "-c", "-i", "survivor", "-t", "unused", "-C", "3", "-W", "90"))
 	expect("retained\n", command("mosquitto_sub", 2, "-t", "failure/#", "--retained-only", "-C", "1", "-W", "90"))
 }

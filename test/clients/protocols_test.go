@@ -20,7 +20,7 @@ import (
 type protocolCluster struct {
 	*cluster.Set
 	*toolbox
-	tlsAddress string         // of the first node
+	tlsAddress string         // TLS address of the first node
 	device     tlsfiles.Files // the certificate of the user "device"
 }
 

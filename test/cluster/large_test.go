@@ -79,7 +79,7 @@ func TestLargestMessageIsReplicated(t *testing.T) {
 	receive(ch, "dead")
 	step("requeue", ch.Close())
 
-	// More than Raft's trailing log follows the message, so that the follower needs a snapshot.
+	// Append more entries than Raft retains after a snapshot, so that the follower needs the snapshot.
 	ch = confirming(edge)
 	for range 48 {
 		must(t, ch.Publish("", "dead", false, false, amqp.Publishing{Body: body[:1<<20]}))

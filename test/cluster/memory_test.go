@@ -17,7 +17,7 @@ import (
 )
 
 // A node in a small cgroup spills a transient backlog of twice that size to disk and is not killed.
-func TestATransientBacklogLargerThanTheControlGroupIsSpilled(t *testing.T) {
+func TestATransientBacklogLargerThanTheCgroupLimitIsSpilled(t *testing.T) {
 	n, events := confined(t)
 	ch := openChannel(t, n)
 	if _, err := ch.QueueDeclare("flood", false, false, false, false, nil); err != nil {
@@ -185,7 +185,7 @@ func blockedNotices(c *amqp.Connection) <-chan amqp.Blocking {
 
 const floodBodyBytes = 64 << 10
 
-// floodOn publishes to a queue as fast as it can until the socket is closed, and counts.
+// floodOn publishes to a queue as fast as it can until the socket is closed, and counts the messages sent.
 func floodOn(t *testing.T, ch *amqp.Channel, socket net.Conn, queue string) *atomic.Int64 {
 	sent := new(atomic.Int64)
 	ended := make(chan struct{})

@@ -27,7 +27,7 @@ func TestProbesFollowTheNode(t *testing.T) {
 
 // Readiness waits for replicas to catch up, but not for nodes that are down. A node without a majority is not ready,
 // but stays live so that it is not restarted.
-func TestReadinessNeedsAMajorityAndNotAll(t *testing.T) {
+func TestReadinessNeedsOnlyAMajorityOfNodes(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	w := RunForTest(ctx, t, Options{})

@@ -86,7 +86,7 @@ func (s *Set) startRabbitMQ(ctx context.Context, o RabbitMQOptions) error {
 	return s.joinRabbitMQ(ctx)
 }
 
-// startPortMapper runs a private epmd, so the test leaves no registrations in another user's.
+// startPortMapper runs a private epmd, so that the test registers no nodes with the machine's shared epmd.
 func (s *Set) startPortMapper(prefix, port string) error {
 	program := "epmd"
 	if prefix != "" {

@@ -30,7 +30,7 @@ func runSet(name string, start func(*Set) error) (*Set, error) {
 	return s, nil
 }
 
-// Addrs is the AMQP addresses, in the nodes' order.
+// Addrs returns the AMQP addresses, in node order.
 func (s *Set) Addrs() []string {
 	var addrs []string
 	for _, n := range s.Nodes {

@@ -133,7 +133,7 @@ func (u *upgrade) confirms(ctx context.Context) {
 	}
 }
 
-// stays looks that all nodes see the levels that their builds know, and that the cluster stays at the older level.
+// stays checks that all nodes see each member's supported level, and that the cluster stays at the older level.
 func (u *upgrade) stays(ctx context.Context, knows ...uint64) {
 	u.t.Helper()
 	u.confirms(ctx)
@@ -224,7 +224,7 @@ func (u *upgrade) digests(ctx context.Context) (all [][]Digest) {
 }
 
 // equal waits until each replica has been seen at the same applied index as the first node's. Their digests must then
-// match and satisfy right.
+// match and satisfy the given predicate.
 func (u *upgrade) equal(ctx context.Context, right func(Digest) bool) {
 	u.t.Helper()
 	type at struct{ group, last uint64 }

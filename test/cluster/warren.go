@@ -146,7 +146,7 @@ func (w *Warren) Stranger(name string, o Options, seeds []string) (*Node, error)
 	return n, nil
 }
 
-// Seeds is the gossip addresses of the nodes.
+// Seeds returns the gossip addresses of the nodes.
 func (w *Warren) Seeds() []string { return w.gossip }
 
 // AwaitWhole waits for the cluster to recover from a start or a fault: all running nodes see each other alive and vote
@@ -210,7 +210,7 @@ func (w *Warren) AwaitHome(ctx context.Context) error {
 	})
 }
 
-// Await polls the status of all running nodes until missing returns "".
+// Await polls the status of all running nodes until the callback returns "".
 func (w *Warren) Await(ctx context.Context, missing func([]Status) string) error {
 	return w.await(ctx, (*Node).Status, missing)
 }
@@ -274,7 +274,7 @@ func queueLeader(s Status, queue string) string {
 	return ""
 }
 
-// byID is the running node with a ServerID, nil when there is none.
+// byID returns the running node with the given ServerID, or nil.
 func (w *Warren) byID(all []Status, id string) *Node {
 	for _, s := range all {
 		if s.ID != id {

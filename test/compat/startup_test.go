@@ -17,7 +17,7 @@ import (
 )
 
 // An operator's mistake must produce one clear error line and exit code 1.
-func TestRefusalsToStart(t *testing.T) {
+func TestStartupErrorsAreClear(t *testing.T) {
 	if rabbit() {
 		t.Skip("RabbitMQ prints different messages")
 	}

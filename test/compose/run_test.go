@@ -11,7 +11,8 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// What docs/operate/deploying.md does first: `make image`, and one node of it, whose messages are there when another container has its volume.
+// The test follows the first steps of docs/operate/deploying.md: `make image`, then a single node. Its messages must
+// survive in a new container that uses the same volume.
 func TestANodeRunsFromTheImage(t *testing.T) {
 	engine(t)
 	root, err := cluster.Root()

@@ -101,7 +101,7 @@ func TestMoveFromRabbitMQ(t *testing.T) {
 	check(t, consumer.Move(ctx, here))
 	delivered := orders.Count().Delivered
 	check(t, orders.Await(ctx, "federated deliveries", func(c traffic.Count) bool { return c.Delivered >= delivered+enough }))
-	stopPublishing() // the ledger expects one order, which two paths do not keep
+	stopPublishing() // the ledger checks the order, which is not preserved across two paths
 	check(t, orders.AllDelivered(ctx))
 	do(blocks[3]) // the remaining messages
 	check(t, rabbit.Kill())

@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/test/roundtrip"
 )
 
-// announcements decides which differences between two observations a migration's report names.
-// The report must name both the object and the kind of change, because nearly every queue has some finding.
+// announcements determines which observed differences a migration's report has announced. The report must name both the
+// object and the kind of change, because nearly every queue has some finding.
 type announcements struct {
 	report    migrationReport
 	vhost     string
@@ -28,8 +28,8 @@ func (a announcements) says(object, words string) bool {
 	})
 }
 
-// normalize moves values back that the report says are in another field, so that they are still compared.
-// It also hides the times of death, because the reference was built at another time.
+// normalize undoes the field moves that the report announces, so that the values are still compared. It also masks
+// dead-letter timestamps, because the reference was built at another time.
 func (a announcements) normalize() {
 	moved := map[string]string{"Headers.x-migrated-exchange": "Exchange", "Annotations.x-migrated-exchange": "Annotations.x-exchange"}
 	for subject := range a.want {

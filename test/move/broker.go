@@ -137,7 +137,7 @@ func (b *Broker) Restart() {
 // Request calls the HTTP API of the first node that responds. The path follows "/api/" and is already escaped.
 // An empty body sends none. If result is not nil, the response is decoded into it.
 func (b *Broker) Request(method, path, body string, result any) (err error) {
-	// A kept connection would not survive a restart.
+	// A keep-alive connection would not survive a restart.
 	client := &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
 	for _, n := range b.Nodes {
 		err = httpcall.JSON(b.t.Context(), client, method, "http://guest:guest@"+n.HTTP+"/api/"+path, body, result)

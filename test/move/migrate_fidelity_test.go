@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-func TestMigrateChangesNothing(t *testing.T) {
+func TestMigratePreservesMessagesAndBindings(t *testing.T) {
 	rabbit, warren := RabbitMQ(t, "rabbitmq_consistent_hash_exchange"), Warren(t, cluster.Options{Size: 1})
 	for vhost, test := range map[string]func(*migration){"protocols": migrateMixedQueues, "requeued": migrateRequeued, "bindings": migrateTypedBindings} {
 		t.Run(vhost, func(t *testing.T) {
@@ -27,7 +27,7 @@ func TestMigrateChangesNothing(t *testing.T) {
 	}
 }
 
-func TestMigrateChangesNothingFromRabbitMQ3(t *testing.T) {
+func TestMigratePreservesMessagesAndBindingsFromRabbitMQ3(t *testing.T) {
 	rabbit := DebianRabbitMQ(t, cluster.RabbitMQOptions{Plugins: []string{"rabbitmq_amqp1_0", "rabbitmq_consistent_hash_exchange"}})
 	m := &migration{t, rabbit, Warren(t, cluster.Options{Size: 1}), "/", filepath.Join(t.TempDir(), "state")}
 	migrateTypedBindings(m)
@@ -89,8 +89,8 @@ func (m *migration) publishMixed(queue string, arguments amqp.Table, messages []
 	}
 }
 
-// wantMixed reads each message from Warren over the protocol that it was published with. Of a stream, it checks
-// only the AMQP 1.0 messages, because RabbitMQ has converted the others.
+// wantMixed reads each message from Warren over the protocol that it was published with. For a stream, it checks only
+// the AMQP 1.0 messages, because RabbitMQ has converted the others.
 func (m *migration) wantMixed(queue string, messages []any) {
 	ctx, cancel := context.WithTimeout(m.t.Context(), time.Minute)
 	defer cancel()

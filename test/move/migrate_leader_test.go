@@ -30,7 +30,7 @@ func TestMigrateDoesNotTakeALeaderlessQueueForEmpty(t *testing.T) {
 	ledgers[1].Publish(rabbit, Route{m.vhost, "", "q1"}, 100)
 	NewLedger(t).Publish(rabbit, Route{m.vhost, "", "stream"}, 100)
 
-	check(t, rabbit.Nodes[2].Stop(t.Context())) // it has the only replicas of q0 and the stream, and one of the three of q1
+	check(t, rabbit.Nodes[2].Stop(t.Context())) // this node has the only replicas of q0 and the stream, and one of q1's three replicas
 	queues := m.finish(69).Comparison.Queues
 	if len(queues) != 3 || queues[0].Status != migrate.Incomplete || !strings.Contains(queues[0].Note, "no leader") ||
 		queues[1].Status != migrate.Complete || queues[1].Moved != 100 || queues[2].Status != migrate.Incomplete || !strings.Contains(queues[2].Note, "no leader") {

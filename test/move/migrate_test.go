@@ -67,7 +67,7 @@ func (m *migration) finish(wantCode int, flags ...string) (report migrationRepor
 // n messages until fault has returned, so the migration cannot finish first.
 func (m *migration) interrupt(n, wantCode int, fault func(*os.Process)) {
 	m.t.Helper()
-	const bytesPerMessage = 250 // with frames and headers; a little less than they take
+	const bytesPerMessage = 250 // a slight underestimate, including frames and headers
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	check(m.t, err)
 	var copying sync.WaitGroup

@@ -44,7 +44,7 @@ func pluginLines(messages []amqp.Delivery) (lines []string) {
 	return lines
 }
 
-// withDocumentedDifferences changes RabbitMQ's events as docs/operate/events.md says that Warren's differ.
+// withDocumentedDifferences applies the differences listed in docs/reference/differences.md to RabbitMQ's events.
 func withDocumentedDifferences(events []amqp.Delivery) (kept []amqp.Delivery) {
 	opened, tags := make(map[any]bool), ""
 	for _, d := range events {

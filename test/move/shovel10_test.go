@@ -85,7 +85,8 @@ func pauseShovels10(t *testing.T, r, w *Broker) {
 	}
 }
 
-// shovelToExchange10 checks that an unroutable message is kept on request, and a message to a deleted exchange always.
+// shovelToExchange10 checks that a shovel keeps an unroutable message if configured to, and always keeps one for a
+// deleted exchange.
 func shovelToExchange10(t *testing.T, r, w *Broker) {
 	create := func() { r.Do("PUT", "exchanges/%2F/target", `{"type":"fanout"}`) }
 	bind := func() { r.Do("POST", "bindings/%2F/e/target/q/routed", "{}") }

@@ -23,7 +23,7 @@ type outgoing struct {
 // Step is what a packet from the server means to the application.
 type Step uint8
 
-// The steps. Those of a sent message come first.
+// The steps of a sent message, followed by those of a received message.
 const (
 	Nothing   Step = iota
 	Accepted       // PUBACK or PUBREC
@@ -36,7 +36,7 @@ const (
 // Outcome is the result of handling a packet.
 type Outcome struct {
 	Step    Step
-	Payload []byte    // of the message that the step is about
+	Payload []byte    // payload of the affected message
 	Reply   Encodable // nil if there is none
 }
 

@@ -26,7 +26,7 @@ import (
 const (
 	backupMessageBytes = 16 << 10
 	// The targets are reported, not enforced, because both depend on the machine.
-	backupSpeedTarget  = 0.5   // of the disk's sequential speed
+	backupSpeedTarget  = 0.5   // fraction of the disk's sequential speed
 	backupMemoryTarget = 200e6 // bytes, for each process
 )
 
@@ -78,7 +78,8 @@ func (b *backupProof) source(ctx context.Context, w *cluster.Warren) error {
 }
 
 func (b *backupProof) target(ctx context.Context, w *cluster.Warren) error {
-	// The load uses the cluster first, so its default user, which has another salt, is a conflict.
+	// The load has already used the cluster, so its default user, whose salt differs from the backup's, counts as a
+	// conflict.
 	if err := b.measure(ctx, w, "restore", len(w.Nodes), "--overwrite"); err != nil {
 		return err
 	}
@@ -117,7 +118,8 @@ func (b *backupProof) target(ctx context.Context, w *cluster.Warren) error {
 	return nil
 }
 
-// measure runs warrenctl backup or restore while clients publish and consume. The command writes the data copies times.
+// measure runs warrenctl backup or restore while clients publish and consume. copies is how many times the command
+// writes the data.
 func (b *backupProof) measure(ctx context.Context, w *cluster.Warren, command string, copies int, flags ...string) error {
 	program, err := cluster.Binary()
 	if err != nil {
@@ -258,8 +260,8 @@ type queueDigest struct {
 	hash     uint64
 }
 
-// digest hashes all fields of each queue's messages. It also requires that they are consecutive and as a pump
-// published them, which shows that a queue under load was captured at one point in time.
+// digest hashes all fields of each queue's messages. It also requires them to be consecutive and intact, which shows
+// that a queue under load was captured at one point in time.
 func (b *backupProof) digest(file io.Reader) (map[string]queueDigest, error) {
 	r, err := backup.NewReader(file)
 	if err != nil {

@@ -25,7 +25,7 @@ const (
 type dedupRun struct {
 	addrs           []string
 	share           int           // messages of each publisher
-	duration        time.Duration // over which they are spread
+	duration        time.Duration // period over which the messages are spread
 	confirmed, sent atomic.Int64
 }
 

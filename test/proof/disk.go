@@ -41,8 +41,7 @@ func (d *disk) unmount() error {
 // other returns the path of the filler file.
 func (d *disk) other() string { return filepath.Join(d.dir, "other") }
 
-// fill grows the filler file until leave bytes are available. If leave is 0, it also uses up the blocks reserved for
-// root.
+// fill grows the filler file until only `leave` bytes are free. With 0, it also uses up the blocks reserved for root.
 func (d *disk) fill(leave int64) (err error) {
 	f, err := os.OpenFile(d.other(), os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {

@@ -153,7 +153,7 @@ func (e *elasticRun) shared(ctx context.Context) error {
 	return err
 }
 
-// open begins the traffic of one queue, which is declared through a node that leads it.
+// open starts the traffic of one queue. The queue is declared through the node that is to lead it.
 func (e *elasticRun) open(ctx context.Context, at *cluster.Node, queue string, rate int, consume bool) error {
 	addrs, i := e.w.Addrs()[:elasticFounding], len(e.lanes)%elasticFounding
 	l, err := startLane(ctx, at, traffic.Publisher{Addrs: slices.Concat(addrs[i:], addrs[:i]), Queue: queue, Rate: rate, Window: 5 * rate, Size: elasticSize})

@@ -25,7 +25,7 @@ type floodAct interface {
 type floodClient struct {
 	addr  string
 	act   floodAct
-	bytes atomic.Int64 // sent
+	bytes atomic.Int64 // bytes sent
 	count atomic.Int64 // messages sent, or deliveries read
 	err   error        // set if run returned before it was canceled
 }

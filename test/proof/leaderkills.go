@@ -17,7 +17,7 @@ const (
 	stallLimit = time.Minute
 )
 
-// killTime is how long the load is stretched, so that a fast machine also sees enough kills.
+// killTime is the period over which the load is spread, so that a fast machine also sees enough kills.
 func (r *run) killTime() time.Duration {
 	if r.short {
 		return 12 * time.Second

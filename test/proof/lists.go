@@ -74,7 +74,7 @@ type listing struct {
 	what  string
 	urls  []string
 	first time.Duration // the limit of the first request
-	limit time.Duration // of later ones
+	limit time.Duration // the limit of later requests
 	has   string        // regular expression that the response must match
 	pause time.Duration // interval between requests; if set, the result depends on samples and only the last response must match
 }
@@ -91,7 +91,8 @@ func listings(w *cluster.Warren, count int, oldest string) []listing {
 	page := func(what string, number int, query string) listing {
 		return api(what, fmt.Sprintf("queues?page=%d&page_size=100%s", number, query), `"item_count":100,`)
 	}
-	// The queues that got their message first lead. The requests outlast the cached order, so later ones sort again, too.
+	// The queues that got their message earliest sort first. The cached order expires during the requests, so some sort
+	// again.
 	moving := api("the longest queues of the last minute", "queues?page=1&page_size=100&sort=messages_details.avg&sort_reverse=true&lengths_age=60&lengths_incr=1",
 		`"items":\[{"name":"queue-\d+0"`)
 	moving.pause, moving.limit = time.Second, firstLimit

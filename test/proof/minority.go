@@ -144,7 +144,7 @@ func (m *minorityRun) metadataIsRefused(ctx context.Context) error {
 	})
 }
 
-// refused does one write and wants a clear AMQP error in time.
+// refused attempts one metadata write and expects a timely, clear AMQP error.
 func (m *minorityRun) refused(ctx context.Context, name string, write func(*amqp.Channel) error) error {
 	return onChannel(ctx, m.last.AMQP, func(ch *amqp.Channel) error {
 		begin := time.Now()

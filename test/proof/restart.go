@@ -76,8 +76,8 @@ func names(w *cluster.Warren, order [3]int) string {
 	return fmt.Sprintf("%s, %s, %s", w.Nodes[order[0]].Name, w.Nodes[order[1]].Name, w.Nodes[order[2]].Name)
 }
 
-// restartOnce publishes through every node, kills all, starts them in order,
-// waits until every queue confirms again, and takes everything out.
+// restartOnce publishes through every node, kills all nodes and starts them in order. It then waits until every queue
+// confirms again, and drains the queues.
 func restartOnce(ctx context.Context, w *cluster.Warren, ledger *traffic.Ledger, queues []string, order [3]int) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()

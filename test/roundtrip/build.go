@@ -13,7 +13,7 @@ import (
 // shovelTime is enough for a shovel to start, to copy a few messages and to save its offset.
 const shovelTime = 1500 * time.Millisecond
 
-// Built is a state that was created on a broker, with what its clients remember.
+// Built is a State that was created on a broker, together with its clients' state.
 type Built struct {
 	*State
 	began    time.Time

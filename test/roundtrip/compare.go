@@ -84,13 +84,13 @@ func format(value any) string {
 // The values of Difference.Field that concern a whole list of records.
 const (
 	Contents = "contents" // records are missing, extra or repeated
-	Order    = "order"    // of the records that both sides have
+	Order    = "order"    // the records that both sides have are in a different order
 )
 
 // Difference is one way in which a copy differs from the original.
 type Difference struct {
 	Subject
-	ID        string // of the record; empty for Contents and Order
+	ID        string // the record's ID; empty for Contents and Order
 	Field     string
 	Got, Want string
 }

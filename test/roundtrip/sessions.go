@@ -13,7 +13,8 @@ type session struct {
 	id      string
 	version packet.Version
 	qos     uint8
-	// Its client completes some deliveries and leaves others unfinished. The backlog arrives after it disconnects.
+	// The session's client completes some deliveries and leaves others unfinished. The backlog arrives after it
+	// disconnects.
 	completed, unfinished, backlog int
 	retain                         bool // its topic has a retained message
 }

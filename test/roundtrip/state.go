@@ -49,7 +49,7 @@ type queue struct {
 	workload.SeamQueue
 	readOver10      bool // its backlog is consumed over AMQP 1.0
 	backlog, probes []message
-	// Build fetches this many messages, and acknowledges or rejects them, or requeues one this many times.
+	// The number of messages that Build acknowledges and rejects, and the number of times that it requeues one.
 	acked, rejected, requeues int
 	unacked                   bool // a consumer holds its first message
 }

@@ -125,7 +125,7 @@ func wantConsistentRings(t *testing.T, response *httptest.ResponseRecorder) (tra
 	return copies["d"]
 }
 
-func TestABackupIsOneCutWhileMessagesMove(t *testing.T) {
+func TestABackupIsConsistentWhileMessagesMove(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		defer circulate(t, c, false)()
 		rng, transactions := rand.New(rand.NewPCG(uint64(*seed), 1)), 0
@@ -150,7 +150,7 @@ func TestABackupIsOneCutWhileMessagesMove(t *testing.T) {
 	})
 }
 
-func TestABackupIsOneCutDespiteFaults(t *testing.T) {
+func TestABackupIsConsistentDespiteFaults(t *testing.T) {
 	if testing.Short() {
 		t.Skip("simulates continuous traffic through several failures")
 	}

@@ -127,7 +127,7 @@ func TestABackupHoldsEveryKindOfMessageAndChangesNothing(t *testing.T) {
 			"retained state": "on", "session device": "guest", "queue mqtt-subscription-deviceqos1": "next 1:",
 		}
 		for i, m := range append(slices.Clone(c.Machines), nil) {
-			if m == nil { // it joins last, because a cut waits for the first election of the groups that it adds
+			if m == nil { // the spare node joins last, because a backup waits for the first election of the groups that the node adds
 				m = spareWithoutReplicas(c)
 			}
 			s.PublishTo("events", fmt.Sprint(i)) // only its leader knows that it is committed
@@ -149,7 +149,7 @@ func TestABackupHoldsEveryKindOfMessageAndChangesNothing(t *testing.T) {
 	}, withMQTT)
 }
 
-func TestABackupOutlastsCompactionAndItsLeaderButNotItsReplica(t *testing.T) {
+func TestABackupSurvivesCompactionAndLeaderLossButNotReplicaLoss(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 1)
 		s := c.Publisher("client", c.Machines[0])

@@ -49,20 +49,20 @@ type Cluster struct {
 	running sync.WaitGroup // processes that have been started
 	limits  group.SnapshotLimits
 
-	protocols          []string      // of the clients, as named by test/chaos/workload; AMQP is always served
+	protocols          []string      // client protocols, as named by test/chaos/workload; AMQP is always served
 	serveHTTP          bool          // the nodes listen for the HTTP API
 	replicateTransient bool          // sets node.Config.ReplicateTransient
 	spillFails         bool          // no file can be created for transient messages
-	stallTimeout       time.Duration // of the nodes; 0: their default
-	groupsPerNode      int           // that awaitConverged expects
-	pollPeriod         time.Duration // of Await
+	stallTimeout       time.Duration // the nodes' disk stall timeout; 0 selects the default
+	groupsPerNode      int           // number of groups per node that awaitConverged expects
+	pollPeriod         time.Duration // polling interval of Await
 	clusterLimits      topology.Limits
 
 	configure func(*node.Config) // if set, it changes the configuration of each node
 
 	mu       sync.Mutex
 	cuts     map[[2]int]int // number of active cuts, by source and destination
-	silenced map[[2]int]int // the same for gossip, which some faults cut by itself
+	silenced map[[2]int]int // like cuts, for gossip, which some faults cut separately
 	failures []string
 
 	delays rpcDelays
@@ -216,7 +216,7 @@ func (c *Cluster) Failed() []string {
 	return append([]string(nil), c.failures...)
 }
 
-// Await polls in virtual time until holds returns true. A timeout is recorded as a violation.
+// Await polls in virtual time until the condition holds. A timeout is recorded as a violation.
 func (c *Cluster) Await(within time.Duration, what string, holds func() bool) bool {
 	for deadline := time.Now().Add(within); !holds(); time.Sleep(c.pollPeriod) {
 		if time.Now().After(deadline) {

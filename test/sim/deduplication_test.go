@@ -68,7 +68,7 @@ func TestEveryQueueTypeDropsDuplicates(t *testing.T) {
 	})
 }
 
-func TestWindowsSurviveFailoverAndRestart(t *testing.T) {
+func TestDeduplicationWindowsSurviveFailoverAndRestart(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		c.Connect("declarer", c.Machines[0]).Must(
 			&wire.QueueDeclare{Queue: "q", Durable: true, Arguments: wire.Table{"x-message-deduplication": true}},

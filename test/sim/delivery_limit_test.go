@@ -67,7 +67,7 @@ func TestEveryRequeueCountsUnderRabbitMQ42Semantics(t *testing.T) {
 		c.Machines[1].Kill() // the leader's node; the consumer keeps its messages
 		time.Sleep(10 * time.Second)
 		send(s, nack)
-		send(hold(c.Machines[0], true), nack) // the sixth that counts
+		send(hold(c.Machines[0], true), nack) // the sixth requeue that counts toward the limit
 
 		for name, want := range map[string]string{"old": "", "old.dead": "m", "new": "m*", "new.dead": ""} {
 			s := c.Connect("reader", c.Machines[0])

@@ -160,7 +160,7 @@ func TestASlowDiskCausesNoElections(t *testing.T) {
 	})
 }
 
-// The leader cannot be replaced, so its Raft is still the leader, and blocked, when the node is told to stop.
+// The stalled leader cannot be replaced, so it still leads, with Raft blocked, when the node is told to stop.
 func TestANodeStopsWhileItsDiskIsStalled(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 0)
@@ -179,7 +179,8 @@ func TestANodeStopsWhileItsDiskIsStalled(t *testing.T) {
 	})
 }
 
-// With five nodes and three replicas, two nodes have to ask the replicas who leads, the stalled one among them.
+// With five nodes and three replicas, two nodes must find the leader by querying the replicas, including the stalled
+// one.
 func TestNodesWithoutAReplicaFindTheSuccessorOfAStalledLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewCluster(t, *seed, 5)

@@ -95,7 +95,7 @@ func TestTheFirehoseCoversAllNodesAndProtocols(t *testing.T) {
 		c.change(third, "PUT", path, "")
 		both := "deliver.q " + second.Name + ", publish. " + first.Name
 		expect(both)
-		expect(both) // the traces that were read have not been traced
+		expect(both) // reading the traces has produced no new traces
 
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()

@@ -165,7 +165,7 @@ func TestMessagesCrossEachFederatedClusterOnceWithinTheHopLimit(t *testing.T) {
 					if got := s.browsed(m, "q"); got != test.want[i] {
 						t.Errorf("site %d has the messages %q, want %q", i, got, test.want[i])
 					}
-					var bindings []any // its own, and one from each site within the hop limit
+					var bindings []any // the site's own binding, and one from each site within the hop limit
 					s.api(m, "GET", "/api/exchanges/%2F/amq.topic/bindings/source", "", &bindings)
 					if len(bindings) != min(test.sites, test.maxHops+1) {
 						t.Errorf("site %d has the bindings %v", i, bindings)

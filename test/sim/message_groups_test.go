@@ -27,7 +27,7 @@ func consumeWith(c *Cluster, m *Machine, queue string, prefetch uint16, args wir
 	return s
 }
 
-// wantReceived checks all that s has received so far. It waits long enough to see a surplus delivery.
+// wantReceived checks all deliveries to s so far. It waits long enough to detect an extra delivery.
 func wantReceived(t *testing.T, what string, s *Script, want string) {
 	t.Helper()
 	s.Deliveries(len(strings.Fields(want)), 20*time.Second)
@@ -76,8 +76,8 @@ func TestMessageGroupsSurviveFailoverAndRestart(t *testing.T) {
 	})
 }
 
-// Acknowledgements gather for 20 ms at the edge. That must not limit the rate of one key.
-func TestOneKeyIsNotThrottledByGatheredAcknowledgements(t *testing.T) {
+// The edge batches acknowledgements for 20 ms. That must not limit the rate of one key.
+func TestAckBatchingDoesNotThrottleAMessageGroup(t *testing.T) {
 	const messages = 60
 	directed(t, func(t *testing.T, c *Cluster) {
 		c.Connect("setup", c.Machines[0]).Must(&wire.QueueDeclare{Queue: "q", Durable: true, Arguments: wire.Table{"x-group-key": "header:key"}})

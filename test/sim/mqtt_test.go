@@ -41,7 +41,8 @@ func (f *mqttFlow) publish(n int) {
 	}
 }
 
-// verify checks that the subscriber has every message once and in order, and that the members have each once together.
+// verify checks that the subscriber got every message once and in order, and that each message reached exactly one
+// member.
 func (f *mqttFlow) verify(when string) {
 	f.t.Helper()
 	var plain, shared []string
@@ -136,7 +137,7 @@ func TestMQTTQoS2UnderFaults(t *testing.T) {
 	})
 }
 
-// mqttScript is an MQTT 5.0 connection that a test leads by hand.
+// mqttScript is an MQTT 5.0 connection that a test drives step by step.
 type mqttScript struct {
 	*mc.Client
 	t *testing.T
@@ -195,7 +196,7 @@ func TestMQTTAcrossNodes(t *testing.T) {
 		publisher := connectMQTT(t, c, c.other(leader), mc.Clean(""), "CONNACK")
 		publisher.exchange(mc.Publish(1, "a", "2", 1), "PUBACK #1")
 		third.exchange(nil, "PUBLISH #2 a=2 q1")
-		// Nor does the queue's leader, when it takes back the messages of a node that was cut off.
+		// Nothing is resent either when the queue's leader requeues the messages of a partitioned node.
 		publisher.exchange(mc.Publish(1, "a", "acknowledged late", 1), "PUBACK #1")
 		third.exchange(nil, "PUBLISH #3 a=acknowledged late q1")
 		heal := c.Isolate(c.other(leader))

@@ -22,7 +22,7 @@ func TestServiceContinuesInAPartialPartition(t *testing.T) {
 				far.PublishTo("durable", "1")
 				far.PublishTo("exclusive", "1")
 				t.Logf("confirmed after %v", far.AwaitConfirms(10*time.Second))
-				time.Sleep(30 * time.Second) // longer than any node is missed before it is given up
+				time.Sleep(30 * time.Second) // longer than the timeout after which an unreachable node is declared dead
 				far.Must(&wire.QueueDeclare{Queue: "declared meanwhile", Durable: true})
 				far.PublishTo("durable", "2")
 				far.PublishTo("exclusive", "2")

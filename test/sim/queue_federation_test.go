@@ -66,7 +66,7 @@ func TestQueuesThatFederateWithEachOtherMoveMessagesOnlyToIdleConsumers(t *testi
 		here.Must(declare, &wire.ConfirmSelect{})
 		c.federateQueueFrom(site, "")
 		there := acker{Script: site.Connect("there", site.Machines[0])}
-		there.Must(&wire.QueueDeclare{Queue: "q", Passive: true}, declare, &wire.ConfirmSelect{}) // the link has declared it alike
+		there.Must(&wire.QueueDeclare{Queue: "q", Passive: true}, declare, &wire.ConfirmSelect{}) // the link has declared an equivalent queue
 		site.federateQueueFrom(c, "")
 		expect := func(when string, minHere, maxHere, total int) {
 			t.Helper()

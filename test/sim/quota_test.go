@@ -164,7 +164,8 @@ func TestStoredBytesIncludeEveryQueueType(t *testing.T) {
 	})
 }
 
-// An MQTT message has its own extension beside the owner, and QoS 2 must stay exactly once while the publisher waits.
+// An MQTT message stores its MQTT extension next to the quota owner. QoS 2 must stay exactly once while the publisher
+// waits.
 func TestQuotasDelayMQTTPublishers(t *testing.T) {
 	runMQTTFlow(t, func(f *mqttFlow) {
 		f.c.change(f.c.Machines[0], "PUT", "/api/user-limits/guest/max-stored-bytes", `{"value":100000}`)

@@ -42,7 +42,7 @@ func declareThrough(c *Cluster, m *Machine, prefix string, count int) {
 	}
 }
 
-// mustLead checks the sorted numbers of queues with a prefix that the running nodes lead, by their own account.
+// mustLead checks how many queues with a prefix each running node claims to lead. The counts are sorted.
 func mustLead(t *testing.T, c *Cluster, prefix string, want ...int) {
 	t.Helper()
 	var got []int
@@ -63,7 +63,7 @@ func mustLead(t *testing.T, c *Cluster, prefix string, want ...int) {
 	}
 }
 
-// mustKeepLeading checks the same now, and after automatic balancing has had the time to interfere.
+// mustKeepLeading calls mustLead now, and again after automatic balancing has had time to interfere.
 func mustKeepLeading(t *testing.T, c *Cluster, prefix string, want ...int) {
 	t.Helper()
 	groups := len(c.Machines[0].Node().Status().Groups)
@@ -133,7 +133,7 @@ func TestRebalanceSkipsUnavailableNodes(t *testing.T) {
 	})
 }
 
-// The selected queues are even afterwards and all queues together are not, which automatic balancing must accept.
+// Afterward, the selected queues are balanced but the overall counts are not. Automatic balancing must accept that.
 func TestRebalanceOfSomeQueuesIsNotUndone(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		declareThrough(c, c.Machines[0], "big", 80)
@@ -159,7 +159,8 @@ func TestRebalanceOfSomeQueuesIsNotUndone(t *testing.T) {
 	})
 }
 
-// Every node reports the actual leader of every queue, also without a replica and when that is not the preferred node.
+// Every node reports each queue's actual leader, even if the node has no replica or the leader is not the preferred
+// one.
 func TestEveryNodeKnowsAllLeaders(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		declareThrough(c, c.Machines[0], "q", 4)

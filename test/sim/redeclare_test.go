@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// callPatiently is Call for a declare that may wait until a silent node is given up.
+// callPatiently is like Call, for a declare that may wait until an unresponsive node is declared dead.
 func callPatiently(s *Script, m wire.Method) error {
 	if err := s.Send(m); err != nil {
 		return err
@@ -72,7 +72,7 @@ func TestObjectsRedeclaredAfterNodeFailureAreKept(t *testing.T) {
 	for failure, fail := range failures {
 		t.Run(failure, func(t *testing.T) {
 			directed(t, func(t *testing.T, c *Cluster) {
-				// Its leader survives, and so knows that the queue has had a consumer.
+				// The queue's leader survives, so it knows that the queue has had a consumer.
 				c.Connect("setup", c.Machines[1]).Must(&wire.QueueDeclare{Queue: "durable-auto-delete", Durable: true, AutoDelete: true})
 				clients := make(map[string]*Script)
 				for name := range queues {
@@ -101,8 +101,8 @@ func TestObjectsRedeclaredAfterNodeFailureAreKept(t *testing.T) {
 	}
 }
 
-// A transient exchange does not survive a restart of the whole cluster, but it is removed only
-// when the last node has restarted or was given up.
+// A transient exchange does not survive a restart of the whole cluster, but it is removed only after every node has
+// restarted or been declared dead.
 func TestTransientExchangeRedeclaredAfterClusterRestartStays(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		exchange := &wire.ExchangeDeclare{Exchange: "x", Type: "fanout"}

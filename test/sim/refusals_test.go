@@ -17,7 +17,7 @@ func refusePeers(c *Cluster, d time.Duration, m *Machine, others ...*Machine) {
 }
 
 // A live node keeps its exclusive queue, and its consumers keep their messages.
-func TestRefusedConnectionsCostALiveNodeNothing(t *testing.T) {
+func TestALiveNodeKeepsItsStateWhenPeerConnectionsAreRefused(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "durable", 0)
 		home, others := c.Machines[2], c.Machines[:2]
@@ -54,7 +54,7 @@ func TestRefusedConnectionsCostALiveNodeNothing(t *testing.T) {
 	})
 }
 
-// Whichever node is killed, the meta leader included, confirms do not wait for the evidence of its death.
+// Confirms resume without waiting for the killed node to be declared dead, even if it was the meta leader.
 func TestConfirmsResumeAtOnceAfterAKill(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		for i, victim := range c.Machines {

@@ -15,8 +15,8 @@ import (
 const (
 	// lateEntries is how many entries may follow the comparison of the replicas, because leaders remove deleted queues lazily.
 	lateEntries = 20
-	// lateTime is how long after its settlement was appended a message may still be delivered. The leader may have been
-	// cut off before the commit, and a cut connection keeps the data that is in flight.
+	// lateTime is how long a message may still be delivered after its settlement was appended. The leader may have been
+	// partitioned before the commit, and a partitioned connection keeps its in-flight data.
 	lateTime = 12 * time.Second
 )
 

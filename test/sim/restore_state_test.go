@@ -15,7 +15,8 @@ import (
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
 
-// acrossRestores runs before in one cluster, and after in a copy of a copy of it.
+// acrossRestores calls `before` on one cluster, backs up and restores it twice in a row, and calls `after` on the
+// result.
 func acrossRestores(t *testing.T, before func(*testing.T, *Cluster), after func(t *testing.T, c *Cluster, file []byte)) {
 	synctest.Test(t, func(t *testing.T) {
 		var file []byte

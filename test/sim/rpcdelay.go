@@ -122,7 +122,7 @@ type rpcConn struct {
 	partial []byte // an incomplete frame
 	headers *hpack.Decoder
 	opening uint32              // the stream whose headers are being decoded
-	classes map[uint32]rpcClass // of the heartbeat and append streams
+	classes map[uint32]rpcClass // class of each heartbeat and append stream
 	held    [rpcClasses][]heldFrame
 }
 

@@ -52,8 +52,8 @@ func drawSeamEpisode(rng *rand.Rand, machines int, kind string) episode {
 	return episode{f}
 }
 
-// returnWithOldMetadata isolates a node. It then rejoins its queue groups, and may lead them, while its definitions
-// stay outdated for the fault's With.
+// returnWithOldMetadata isolates a node. The node then rejoins its queue groups, and may lead them, while its
+// definitions stay outdated for the duration Fault.With.
 func (c *Cluster) returnWithOldMetadata(f Fault) {
 	c.lagMetadata(c.Machines[f.On], f.For+f.With)
 	heal := c.Isolate(f.On)

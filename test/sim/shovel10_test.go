@@ -23,7 +23,7 @@ func TestAMQP10Shovels(t *testing.T) {
 		}
 		finish := func() { c.await(c.up(), "the shovel finishes", func(s shovelStatus) bool { return s.State == "" }) }
 
-		// From AMQP 0-9-1 to a remote address, through each reason not to forward.
+		// From AMQP 0-9-1 to a remote address, covering each reason for which a message is not forwarded.
 		c.fill(1, 9, 20)
 		define(`"src-uri":"amqp://","src-queue":"src","src-delete-after":9`, end("dest", remote, "/exchanges/x"), `"on-unroutable":"keep"`)
 		c.awaitState("terminated", "login failed")

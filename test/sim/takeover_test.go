@@ -8,7 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// The failed node has the single active consumer, which holds messages. It leads the queue too, or it does not.
+// The failed node has the single active consumer, which holds messages. The test runs with and without that node as the
+// leader.
 func TestDeliveriesResumeAfterASilentFailure(t *testing.T) {
 	for leads := range 2 {
 		t.Run(fmt.Sprintf("n%d leads", leads+1), func(t *testing.T) {
@@ -25,8 +26,8 @@ func TestDeliveriesResumeAfterASilentFailure(t *testing.T) {
 	}
 }
 
-// n1 returns from a long partition and leads again, while the consumer at n3 holds messages.
-// n3 has been through a long partition too, so the meta group had given it up once.
+// n1 returns from a long partition and leads again, while the consumer at n3 holds messages. n3 was also partitioned
+// earlier, so the meta group has declared it dead once.
 func TestReturningLeaderWaitsForEveryNode(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		heal := c.Isolate(2)
@@ -72,7 +73,8 @@ func TestTakeoverDoesNotTrustGossip(t *testing.T) {
 	})
 }
 
-// singleActive declares q on machine leads, with an active consumer that holds three messages and a standby consumer.
+// singleActive declares q on the machine that is to lead it, with a standby consumer and an active one that holds three
+// messages.
 func singleActive(c *Cluster, leads, activeAt, standbyAt int) (active, standby *Script) {
 	c.tb.Helper()
 	p := c.Connect("p", c.Machines[leads])

@@ -18,8 +18,8 @@ func (s *Script) txSend(ms ...wire.Method) {
 	}
 }
 
-// commitAsParticipant commits with a large message for the queue ballast. That makes the group of ballast the primary,
-// so all other parts are prepared and their messages are written twice.
+// commitAsParticipant commits with a large message for the queue "ballast". That makes its group the primary, so all
+// other parts are prepared and their messages are written twice.
 func (s *Script) commitAsParticipant() {
 	s.tb.Helper()
 	s.PublishTo("ballast", strings.Repeat("x", 2000))

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// transferQueues declares the queues in, left and right with leaders on machines 0, 1 and 2, and fills in.
+// transferQueues declares the queues "in", "left" and "right" with leaders on machines 0, 1 and 2, and fills "in".
 func transferQueues(c *Cluster, bodies ...string) {
 	for i, name := range []string{"in", "left", "right"} {
 		durable(c, name, i)
@@ -21,8 +21,8 @@ func transferQueues(c *Cluster, bodies ...string) {
 	p.Abort()
 }
 
-// beginTransfer takes the first message of in, and copies it to left and right in a transaction that it leaves open.
-// It returns nil if in has no ready message.
+// beginTransfer takes the first message of the queue "in", and copies it to "left" and "right" in a transaction that it
+// leaves open. It returns nil if "in" has no ready message.
 func beginTransfer(c *Cluster, m *Machine) *Script {
 	s := c.Connect("worker", m)
 	s.Must(&wire.TxSelect{}, &wire.BasicGet{Queue: "in"})

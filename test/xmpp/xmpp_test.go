@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	python = "/usr/bin/python3" // Debian's, which has slixmpp
+	python = "/usr/bin/python3" // Debian's interpreter, which has slixmpp
 	domain = "amqp.localhost"
 	secret = "change-this-secret"
 	bob    = "bob@localhost"

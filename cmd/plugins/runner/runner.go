@@ -41,7 +41,7 @@ type Config struct {
 // Runner runs the enabled plugins.
 type Runner struct {
 	cfg    Config
-	failed chan error // of a listener that stopped by itself
+	failed chan error // receives the error of a listener that stopped unexpectedly
 
 	// changing serializes the operations that open or close sockets. It is taken before mu.
 	changing sync.Mutex
@@ -55,7 +55,7 @@ type Runner struct {
 	state     state
 }
 
-// state is what runs.
+// state holds the running plugins and their ports.
 type state struct {
 	explicit []string
 	plugins  map[string]*scope
@@ -198,7 +198,7 @@ func (r *Runner) prepare(choices plugins.Choices, required []string) (state, err
 	return next, nil
 }
 
-// preparePlugin adds a plugin and all of its ports to next, or nothing.
+// preparePlugin adds a plugin and all of its ports to next. On error, it adds nothing.
 func (r *Runner) preparePlugin(p plugins.Plugin, choices plugins.Choices, next state) error {
 	if err := r.cfg.Invalid[p.Name]; err != nil {
 		return err
@@ -238,7 +238,7 @@ func (r *Runner) discard(next state) {
 	}
 }
 
-// commit makes next the current state: it stops what next lacks, and serves what is new.
+// commit makes next the current state. It stops the removed plugins and ports, and serves the added ones.
 func (r *Runner) commit(next state, serving bool) {
 	r.mu.Lock()
 	old, wasServing := r.state, r.serving

@@ -167,7 +167,7 @@ func TestAFailedCommandChangesNothing(t *testing.T) {
 	})
 }
 
-func TestOnlyARequiredPluginStopsTheStart(t *testing.T) {
+func TestOnlyARequiredPluginsFailureAbortsStartup(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.cfg.Named, f.cfg.Configured = []string{plugins.WebMQTT}, map[string]string{plugins.WebMQTT: "a file", plugins.STOMP: "a key"}
 		busy, err := f.network.Listen(mqttPort)

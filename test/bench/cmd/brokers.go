@@ -31,7 +31,7 @@ func prepare(ctx context.Context, id string, o options) (bench.Broker, error) {
 	return prepareWarren(ctx, id, "Warren", o.warren, o.protocols)
 }
 
-// install makes a target of the Makefile and returns the absolute path of what it installs.
+// install runs a Makefile target and returns the absolute path of the installation.
 func install(ctx context.Context, target, path string) (string, error) {
 	cmd := exec.CommandContext(ctx, "make", "--no-print-directory", "-s", target)
 	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr

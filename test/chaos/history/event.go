@@ -120,7 +120,7 @@ type Event struct {
 
 	Name      string `json:"name,omitempty"`
 	Detail    string `json:"detail,omitempty"`
-	Explained bool   `json:"explained,omitempty"` // Exit: a fault allows it, and it was no panic
+	Explained bool   `json:"explained,omitempty"` // Exit: a fault allows the exit, and it was not a panic
 	Final     bool   `json:"final,omitempty"`     // Checkpoint, Digests: publishing has stopped
 	Open      bool   `json:"open,omitempty"`      // Confirm, Deliver: a QoS 2 exchange goes on until Complete
 	Present   bool   `json:"present,omitempty"`   // Resume: Session Present
@@ -163,7 +163,7 @@ type Rules struct {
 	Filtered bool `json:"filtered,omitempty"`
 	// Grouped queues deliver the messages of a key in order, to one consumer at a time.
 	Grouped bool `json:"grouped,omitempty"`
-	// Lateness is how long after its time a healthy cluster may deliver a scheduled message.
+	// Lateness is how long after its due time a healthy cluster may deliver a scheduled message.
 	Lateness time.Duration `json:"lateness,omitempty"`
 	// RelativeTimes queues get messages whose delay begins when the broker stores them.
 	RelativeTimes bool `json:"relative_times,omitempty"`

@@ -162,7 +162,7 @@ func TestPauses(t *testing.T) {
 	})
 }
 
-// confirmedEvery is a number of messages for q that are confirmed at once, starting at second 10.
+// confirmedEvery returns the events of evenly spaced, immediately confirmed messages for q, starting at second 10.
 func confirmedEvery(interval float64, count int) (events []Event) {
 	for i := range count {
 		events = append(events, publish(10+interval*float64(i), i+1, "q"), confirm(10+interval*float64(i), i+1))

@@ -59,7 +59,7 @@ func checkRetained(events []Event, l *Ledger) (found []Violation) {
 		at  time.Duration
 		seq int
 	}
-	confirms := map[string][]confirmation{} // by publisher, in the order of both fields
+	confirms := map[string][]confirmation{} // by publisher; both fields of the confirmations ascend
 	for _, e := range events {
 		list := confirms[e.Client]
 		switch {

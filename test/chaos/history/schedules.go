@@ -7,14 +7,14 @@ import (
 
 // schedule is what a client knows about a scheduled message.
 type schedule struct {
-	// The message is due between these times. They differ if a request had an unknown outcome,
-	// or was answered after the time that it asked for.
+	// The message is due between these times. They differ if a request had an unknown outcome, or if its response
+	// arrived after the requested due time.
 	earliest, latest time.Duration
 	canceled         bool
 }
 
-// checkSchedules finds scheduled messages that arrived early, after they were canceled, or late.
-// A message is late only if the cluster was healthy from its time until the limit.
+// checkSchedules finds scheduled messages that arrived early, late, or after they were canceled. A message is late only
+// if the cluster was healthy from its due time until the limit.
 func checkSchedules(events []Event, l *Ledger) (found []Violation) {
 	schedules := map[messageID]*schedule{}
 	for _, e := range events {

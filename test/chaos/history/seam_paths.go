@@ -15,10 +15,10 @@ const (
 	sentWithQoS0  = "qos0"
 )
 
-// exit is a way out of a queue.
+// exit identifies a queue and a reason for which a message leaves it.
 type exit struct{ queue, reason string }
 
-// paths holds everything that the settings and the clients' requests allowed to happen to one message.
+// paths holds the routes and removals that the settings and the clients' requests allowed for one message.
 type paths struct {
 	round       *round
 	events      []Event                  // the message's events
@@ -28,7 +28,7 @@ type paths struct {
 	deadLetters map[exit]bool
 }
 
-// follow returns the paths of a message that is in a queue from the given time at the earliest.
+// follow returns the paths of a message that enters a queue no earlier than the given time.
 func (r *round) follow(seq int, queue string, at time.Duration) *paths {
 	p := &paths{round: r, events: r.messages[seq], arrivals: map[string]time.Duration{}, forwarded: map[string]bool{},
 		discards: map[exit]bool{}, deadLetters: map[exit]bool{}}
@@ -103,8 +103,8 @@ func (p *paths) followSettings(queue string, at time.Duration, v version) {
 	}
 }
 
-// leave follows a removal that a version allows. The next version may be in effect by the time the removal is
-// committed, and then decides whether the message is dead-lettered.
+// leave follows a removal that one version of the settings allows. The next version may be in effect by the time the
+// removal is committed, and then decides whether the message is dead-lettered.
 func (p *paths) leave(x exit, earliest time.Duration, allowedBy version) {
 	for _, v := range p.round.queues[x.queue].versions {
 		switch {

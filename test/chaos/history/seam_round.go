@@ -89,7 +89,7 @@ func (r *round) nextHealthy(t time.Duration) time.Duration {
 // replaced returns the time after which a queue must not use the settings of an event.
 func (r *round) replaced(q *seamQueue, old Event) time.Duration {
 	end := r.end
-	var seen []Settings // a request that repeats settings may change nothing, and then it waits for nothing
+	var seen []Settings // a request that repeats earlier settings may be a no-op, which does not wait for the queue
 	for _, e := range q.events[SeamConfigure] {
 		if e.Since < r.finished(old) || e.At == old.At {
 			continue

@@ -284,7 +284,7 @@ func TestSeamCheckOfAudits(t *testing.T) {
 	})
 }
 
-func TestASeamHistoryNeedsEvidence(t *testing.T) {
+func TestSeamHistoryWithoutAuditsOrDeliveriesFails(t *testing.T) {
 	var s seamScript
 	s.nextRound(Settings{})
 	configured := len(s.events)

@@ -65,7 +65,7 @@ type Config struct {
 	Scratch string   // an empty directory, on which a tmpfs is mounted
 	Logs    string   // the directory for the nodes' logs
 	Flags   []string // additional flags of every node
-	// OnExit is called when a process ends that was not killed.
+	// OnExit is called when a process exits without having been killed.
 	OnExit func(Exit)
 }
 

@@ -24,7 +24,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// isolated runs the calling test again in its own namespaces, and there calls test.
+// isolated reruns the calling test in its own namespaces, where it calls the given function.
 func isolated(t *testing.T, test func(*Testbed)) {
 	if scratch := os.Getenv(scratchVariable); scratch != "" {
 		bed, err := New(Config{Binary: "/dev/null", Scratch: scratch, Logs: scratch})

@@ -15,7 +15,7 @@ import (
 const (
 	// amqp10Window limits the messages that wait for an outcome.
 	amqp10Window = 64
-	// amqp10MaxMessages is the most that a consumer reads before it drops its connection.
+	// amqp10MaxMessages limits the messages that a consumer reads before it drops its connection.
 	amqp10MaxMessages = 100
 	// amqp10RequeueEvery makes a consumer return one in this many first deliveries.
 	amqp10RequeueEvery = 10
@@ -23,11 +23,11 @@ const (
 
 // amqp10Flow is a durable queue with one AMQP 1.0 publisher and one AMQP 1.0 consumer.
 type amqp10Flow struct {
-	name                string // of the queue and of the publisher
+	name                string // names both the queue and the publisher
 	relay               bool   // each message has its own address, which leads through an exchange
 	requeue             bool   // the consumer settles some messages as released or modified
 	drain               bool   // the consumer drains the link after each grant of credit
-	publisher, consumer int    // nodes; the queue is declared through the consumer's
+	publisher, consumer int    // node numbers; the queue is declared through the consumer's node
 }
 
 var amqp10Flows = []amqp10Flow{
@@ -77,8 +77,8 @@ func (c *Clients) withAMQP10(ctx context.Context, node int, use func(*amqp10.Ses
 	if err != nil {
 		return err
 	}
-	// A node that has lost power resets the connection when it returns and receives a frame. The client's own empty
-	// frames are too rare for that. Each frame is one write, so these cannot split another.
+	// After a power loss, a node resets the connection only when it receives a frame. The library's heartbeats are too
+	// rare for that, so send extra ones. Each frame is a single write, so frames cannot interleave.
 	var probing sync.WaitGroup
 	defer probing.Wait()
 	ctx, stop := context.WithCancel(ctx)

@@ -133,7 +133,7 @@ func (c *Clients) reconnectingVHost(ctx context.Context, node int, vhost string,
 // sleep reports false if ctx ends first.
 func sleep(ctx context.Context, d time.Duration) bool { return wait.Sleep(ctx, d) == nil }
 
-// pace waits before the next piece of work, and reports false if there must be none.
+// pace waits before the next operation. It returns false if the client must stop.
 func (c *Clients) pace(ctx context.Context, d time.Duration) bool {
 	return sleep(ctx, d) && !c.isDraining()
 }

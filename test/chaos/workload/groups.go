@@ -19,7 +19,7 @@ const (
 	// A consumer works on a message for up to groupWork. That is long enough for the next message
 	// of the key to arrive in the meantime.
 	groupWork     = 400 * time.Millisecond
-	groupLifetime = 6 * time.Second // of a subscription, at most
+	groupLifetime = 6 * time.Second // maximum lifetime of a subscription
 )
 
 // groups has consumers that come and go, and that requeue some messages, on a queue with message groups.

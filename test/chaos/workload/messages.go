@@ -150,7 +150,7 @@ func (c *Clients) publishSteadily(ctx context.Context, q queue) {
 type subscription struct {
 	*Clients
 	id, node   int
-	name       string // of the queue in the history
+	name       string // the queue's name in the history
 	prefetch   int
 	deliveries <-chan amqp.Delivery
 }

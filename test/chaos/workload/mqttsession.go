@@ -19,8 +19,8 @@ const (
 	// A publisher sends up to maxBurst messages at once, after a pause of up to maxBurstPause.
 	maxBurst      = 6
 	maxBurstPause = 1400 * time.Millisecond
-	// A client that is not steady drops its connection within maxLastSteps sends and receives, once it has
-	// had the connection for up to maxLifetime. Counting steps makes it stop in the middle of exchanges.
+	// Unless a client is steady, it keeps a connection for up to maxLifetime, and then drops it within maxLastSteps
+	// sends and receives. Counting steps makes it stop in the middle of exchanges.
 	maxLifetime  = 6 * time.Second
 	maxLastSteps = 12
 	pingPeriod   = time.Second

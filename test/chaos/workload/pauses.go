@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// pausedQueue is paused until the final drain, and toggledQueue again and again.
+	// pausedQueue stays paused until the final drain. toggledQueue is paused and resumed repeatedly.
 	pausedQueue  = "paused"
 	toggledQueue = "toggled"
 	togglePeriod = time.Second

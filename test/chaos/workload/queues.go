@@ -34,7 +34,7 @@ type queue struct {
 	backlog   int           // messages that Declare publishes
 	alsoIn    string        // another queue that its messages must reach
 	readers   []reader
-	customize func(seq int, m *message) // see publisher
+	customize func(seq int, m *message) // if set, changes each message before it is sent
 	// oneAtATime waits for each message to reach alsoIn. A publish makes the broker look for
 	// expired messages, so only an otherwise idle queue shows that timers have stopped.
 	oneAtATime bool
@@ -42,12 +42,12 @@ type queue struct {
 
 // reader is a set of consumers that must together receive every message of a queue.
 type reader struct {
-	name   string // in the history; the default is the name of the queue
+	name   string // name in the history; defaults to the queue name
 	nodes  []int  // one consumer on each
 	rules  history.Rules
 	reject bool
-	args   amqp.Table // of basic.consume
-	// breaks is how long the consumers regularly stop, so that the queue fills up.
+	args   amqp.Table // basic.consume arguments
+	// breaks is the length of the consumers' periodic pauses, which let the queue fill up.
 	breaks time.Duration
 	// early consumers subscribe at once, although the queue is deferred.
 	early bool

@@ -10,7 +10,7 @@ import (
 
 const (
 	quotaRate     = 4  // messages per second
-	quotaMessages = 15 // that fit a storage quota
+	quotaMessages = 15 // number of messages that fit in a storage quota
 )
 
 // quotas has three tenants that try to exceed a quota. One publishes too fast through two nodes.

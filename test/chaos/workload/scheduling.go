@@ -15,7 +15,7 @@ import (
 const (
 	// defaultLateness adds an allowance for an overloaded machine to the 1 s that Warren promises.
 	defaultLateness = 5 * time.Second
-	// maxDelay is the longest time between a publish or a reschedule and the message's time.
+	// maxDelay is the longest time between a publish or a reschedule and the message's due time.
 	maxDelay        = 4 * time.Second
 	schedulePeriod  = 400 * time.Millisecond
 	delayedExchange = "delayed"
@@ -59,7 +59,7 @@ type scheduler struct {
 
 func (s *scheduler) run(ctx context.Context) {
 	rng := rand.New(rand.NewPCG(s.seed, uint64(s.node)))
-	// Delays near zero are the most frequent, so requests often race with the message's time.
+	// Delays near zero are the most frequent, so requests often race with the message's due time.
 	delay := func() time.Duration { return time.Duration(rng.Float64() * rng.Float64() * float64(maxDelay)) }
 	p := &publisher{Clients: s.Clients, name: s.queue, node: s.node, customize: func(seq int, m *message) {
 		d := delay()

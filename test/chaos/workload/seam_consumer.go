@@ -151,7 +151,7 @@ func (c *seamConsumer) settleAMQP(s *session, d amqp.Delivery) (err error) {
 	switch action := c.decide(d.Body); action {
 	case history.Accept:
 		err = d.Ack(false)
-	case history.Forward: // without the ID, which the target may have seen before
+	case history.Forward: // omits the message ID, which the target could treat as a duplicate
 		err = errors.Join(s.Publish("", c.forwardTo, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: d.Body}), d.Ack(false))
 	default:
 		err = d.Reject(action == history.Requeue)

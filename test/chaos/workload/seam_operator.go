@@ -32,7 +32,7 @@ type object = map[string]any
 type seamOperator struct {
 	*SeamRound
 	rng  *rand.Rand
-	node int // of the current request
+	node int // the node that receives the current request
 }
 
 func (r *SeamRound) newOperator(name string) *seamOperator {
@@ -143,7 +143,7 @@ func (o *seamOperator) startMirror(ctx context.Context) error {
 	})
 }
 
-// controlShovel pauses, resumes, restarts or deletes a shovel. None of these may cost a message.
+// controlShovel pauses, resumes, restarts or deletes a shovel. None of these may lose a message.
 func (o *seamOperator) controlShovel(ctx context.Context) {
 	name := pick(o.rng, workShovel, mirrorShovel)
 	method, action := http.MethodPut, pick(o.rng, "/pause", "/resume")
@@ -204,7 +204,7 @@ func (o *seamOperator) awaitFailure(ctx context.Context, q *seamQueue) {
 	}
 }
 
-// prepareDrain stops the shovel between the work queues, resumes the stream's, and restores a deleted queue.
+// prepareDrain stops the shovel between the work queues, resumes the stream's shovel, and re-creates a deleted queue.
 func (o *seamOperator) prepareDrain(ctx context.Context) error {
 	err := o.c.deleteResource(ctx, o.node, shovelParameters+o.prefix+workShovel)
 	if o.mirror != nil {

@@ -35,7 +35,7 @@ type seamPublisher struct {
 	// The current connection.
 	protocol string
 	node     int
-	timeout  *time.Timer // closes it
+	timeout  *time.Timer // closes the connection
 }
 
 func (r *SeamRound) newPublisher(q *seamQueue) *seamPublisher {

@@ -29,7 +29,7 @@ type SeamRound struct {
 	seamTopology
 	c      *Clients
 	number int
-	prefix string       // of all names
+	prefix string       // prefix of all object names in the round
 	seq    atomic.Int64 // the number of the last message
 
 	// streamed holds the numbers of the stream's confirmed messages, and delivered those of all deliveries.

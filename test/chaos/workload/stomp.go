@@ -15,16 +15,16 @@ import (
 const (
 	// stompWindow limits the messages that wait for a receipt.
 	stompWindow = 64
-	// stompMaxMessages is the most that a consumer reads before it drops its connection.
+	// stompMaxMessages limits the messages that a consumer reads before it drops its connection.
 	stompMaxMessages = 100
 )
 
 // stompFlow is a durable queue with one STOMP publisher and one STOMP consumer.
 type stompFlow struct {
-	name                string // of the queue and of the publisher
+	name                string // names both the queue and the publisher
 	topic               bool   // the queue is a durable topic subscription
 	ack                 string
-	publisher, consumer int // nodes; the queue is declared through the consumer's
+	publisher, consumer int // node numbers; the queue is declared through the consumer's node
 }
 
 var stompFlows = []stompFlow{

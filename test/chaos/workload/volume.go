@@ -10,7 +10,7 @@ import (
 // With the zero value, a few clients process a steady trickle of messages.
 type Volume struct {
 	Messages, Clients int
-	Duration          time.Duration // over which the clients spread their work
+	Duration          time.Duration // period over which the clients spread their work
 }
 
 // perMessage returns the average time that a client spends on one message of the backlog.

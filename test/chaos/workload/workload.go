@@ -48,8 +48,8 @@ const (
 type Clients struct {
 	// Dial opens a socket to a node. The simulator replaces it before it calls Declare.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Lateness is how long after its time a healthy cluster may deliver a scheduled message.
-	// The simulator lowers it before it calls Declare.
+	// Lateness is how long after its due time a healthy cluster may deliver a scheduled message. The simulator lowers
+	// it before it calls Declare.
 	Lateness time.Duration
 	// Volume is set by test/proof before it calls Declare.
 	Volume Volume

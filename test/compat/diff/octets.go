@@ -9,9 +9,8 @@ import (
 	"strings"
 )
 
-// octets prints properties and tables from their encoding, so that the order
-// of fields and the exact types of values show. A short read makes bad true
-// and gives zeros from then on.
+// octets formats properties and tables directly from their encoding, to show the field order and the exact value types.
+// After a short read, bad is set and all reads return zeros.
 type octets struct {
 	b   []byte
 	bad bool
@@ -34,7 +33,7 @@ func (o *octets) u64() uint64   { return binary.BigEndian.Uint64(o.take(8)) }
 func (o *octets) short() string { return string(o.take(int(o.u8()))) }
 func (o *octets) long() string  { return string(o.take(int(o.u32()))) }
 
-// propertyNames is the properties in the order of their flags.
+// propertyNames lists the properties in the order of their flags.
 var propertyNames = [...]string{
 	"content_type", "content_encoding", "headers", "delivery_mode", "priority", "correlation_id", "reply_to",
 	"expiration", "message_id", "timestamp", "type", "user_id", "app_id", "cluster_id",

@@ -20,8 +20,8 @@ type (
 // answerLimit is how long a broker may take to answer.
 const answerLimit = 15 * time.Second
 
-// S is one run of a scenario against one broker: it makes connections and
-// keeps the transcript. It is for one goroutine.
+// S is one run of a scenario against one broker. It opens connections and records the transcript. It is not safe for
+// concurrent use.
 type S struct {
 	ctx    context.Context
 	broker *Broker
@@ -29,8 +29,8 @@ type S struct {
 	suffix string // makes names unique; stripped from the transcript
 	first  int    // the node of the first connection
 
-	counters bool // see Scenario
-	away     bool // see Kind.away
+	counters bool // record the delivery count headers
+	away     bool // place queue leaders on a different node from the declaring client
 
 	lines    []string
 	seen     map[string]string // maps generated names to their placeholders in the transcript

@@ -67,10 +67,10 @@ const (
 	unsupported = "Not supported"
 )
 
-// coverage is what tests one row.
+// coverage lists the tests of one compatibility row.
 type coverage struct {
 	scenarios   int
-	directories []string // of other tests
+	directories []string // directories of the tests that are not scenarios
 	sources     []int    // numbers in the list of sources
 }
 

@@ -6,22 +6,22 @@ import (
 	"testing"
 )
 
-// difference is an intended one: where the reference's transcript has one text, Warren's has the other.
-// It applies to the protocol versions that start with version. Clause numbers are those of MQTT 5.0.
+// difference is a deliberate difference: a text in the reference's transcript and Warren's replacement for it. It
+// applies to the protocol versions that start with version. Clause numbers are those of MQTT 5.0.
 type difference struct{ version, reason, reference, warren string }
 
-// explained is the difference that Warren gives an MQTT 5.0 client the reason for closing its connection.
+// explained returns a difference in which Warren tells an MQTT 5.0 client why it closes the connection.
 func explained(peer, code string) difference {
 	closed := peer + " is closed\n"
 	return difference{"5.0", "DISCONNECT gives the reason (4.13)", closed, fmt.Sprintf("%s < DISCONNECT %s\n%s", peer, code, closed)}
 }
 
-// refused is the same for a CONNECT.
+// refused is like explained, for a refused CONNECT.
 func refused(code string) difference {
 	return difference{"5.0", "CONNACK gives the reason (4.13)", "a is closed\n", "a < CONNACK " + code + "\na is closed\n"}
 }
 
-// invalid is the difference that Warren closes the connection after a packet that Mosquitto 2.0.11 accepts.
+// invalid returns a difference in which Warren closes the connection after a packet that Mosquitto 2.0.11 accepts.
 func invalid(clause, response, code string) difference {
 	return difference{"5.0", "the packet violates " + clause, "a < " + response + "\na < PINGRESP\n", "a < DISCONNECT " + code + "\na is closed\n"}
 }
@@ -48,7 +48,7 @@ var (
 
 // differences lists the intended differences by scenario.
 var differences = map[string][]difference{
-	// From RabbitMQ.
+	// Differences from RabbitMQ.
 	"CONNACK announces the limits": {
 		supportsQoS2, sharing, receiveLimit, {"", "an unchanged session expiry is not repeated (3.2.2.3.2)", "CONNACK expiry=0", "CONNACK"},
 	},
@@ -103,7 +103,7 @@ var differences = map[string][]difference{
 	},
 	"MQTT to AMQP": {{"5.0", "the time from which a message expires is stored outside its properties", "timestamp=true", "timestamp=false"}},
 
-	// From Mosquitto.
+	// Differences from Mosquitto.
 	"a share gets no retained messages": {{"", "4.8.2 sends none", "a < PUBLISH #1 ~/t=kept q1 retain\na < PUBLISH #2", "a < PUBLISH #1"}},
 	"overlapping filters deliver at the highest QoS with all identifiers": {
 		{"", "3.3.4 allows one copy", "q2 sub-id=268435455\na < PUBLISH ~/t=m q0 sub-id=1", "q2 sub-id=1 sub-id=268435455"},
@@ -137,7 +137,7 @@ var differences = map[string][]difference{
 	"a wildcard in a will's topic is refused":               {refused("0x90")},
 }
 
-func TestDifferencesNameScenarios(t *testing.T) {
+func TestDifferencesReferToExistingScenarios(t *testing.T) {
 	all := slices.Concat(rabbitMQScenarios(), mosquittoScenarios(), settingScenarios())
 	for name := range differences {
 		if !slices.ContainsFunc(all, func(sc scenario) bool { return sc.name == name }) {

@@ -104,7 +104,7 @@ func (s *script) decode(word string) string {
 	return text
 }
 
-// abbreviate writes long runs of x as decode reads them.
+// abbreviate replaces each long run of x with {N}, the notation that decode reads.
 func abbreviate(text string) string {
 	return longRun.ReplaceAllStringFunc(text, func(run string) string { return fmt.Sprintf("{%d}", len(run)) })
 }

@@ -95,7 +95,7 @@ func topicScenarios() []scenario {
 			p PUBLISH ~/end end q1
 			a drain`},
 	}
-	// Warren matches in different places for these three kinds of subscription.
+	// Warren matches topics in a different component for each of these three kinds of subscription.
 	for _, kind := range [][3]string{{"QoS 0", "", ""}, {"QoS 1", "", "q1"}, {"a persistent session", "keep", "q1"}} {
 		subscribe := func(filters string) string {
 			return "p CONNECT \n a CONNECT " + kind[1] + "\n a SUBSCRIBE " + filters + ",~end " + kind[2] + "\n"

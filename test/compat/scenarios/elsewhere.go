@@ -1,7 +1,7 @@
 package scenarios
 
-// Elsewhere lists, by row, the tests outside this package, as "directory test" or "test/proof name". They cover what needs a broker
-// to be stopped, partitioned or inspected. They can replace scenarios only if the row is not a Must or its section is not Compared.
+// Elsewhere lists, by row, the tests outside this package, as "directory test" or "test/proof name". They stop,
+// partition or inspect a broker. A Must row in a Compared section also needs a scenario.
 func Elsewhere() map[string][]string {
 	return map[string][]string{
 		"A4":  {"broker/protocol/amqp091 TestA4PanicClosesOnlyOneConnection"},
@@ -26,7 +26,7 @@ func Elsewhere() map[string][]string {
 		"D20": {"broker/routing TestRandomAndLocal"},
 		"D22": {"test/sim TestADelayedMessageOutlivesItsNodes"},
 		"D23": {"broker/topology TestAJMSBindingNeedsAValidSelector"},
-		"D24": {"test/sim TestADeduplicatingExchangeAffectsOnlyItsOwnPaths", "test/sim TestWindowsSurviveFailoverAndRestart"},
+		"D24": {"test/sim TestADeduplicatingExchangeAffectsOnlyItsOwnPaths", "test/sim TestDeduplicationWindowsSurviveFailoverAndRestart"},
 		"D25": {"test/sim TestEachEventComesFromOneNodeOnce", "test/move TestEventsTracesAndInterceptorsMatchRabbitMQ"},
 		"D26": {"cmd/node TestD26TheLogIsPublished"},
 		"D27": {"test/sim TestTheFirehoseCoversAllNodesAndProtocols", "test/move TestEventsTracesAndInterceptorsMatchRabbitMQ"},

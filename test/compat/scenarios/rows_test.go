@@ -154,7 +154,7 @@ func testsIn(t *testing.T, folder string) (names []string) {
 	return names
 }
 
-// entries is the first field of every entry of the table that a function returns.
+// entries returns the first field of each entry in the table that a function returns.
 func entries(table *ast.FuncDecl) (names []string) {
 	ast.Inspect(table, func(n ast.Node) bool {
 		entry, ok := n.(*ast.CompositeLit)

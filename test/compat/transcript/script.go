@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// Timeout bounds every wait. No passing scenario uses it up.
+// Timeout limits every wait. Only a failing scenario reaches it.
 const Timeout = time.Minute
 
 // Script is one run of a scenario.

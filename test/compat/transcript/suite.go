@@ -30,7 +30,7 @@ type Scenario struct {
 	Exclusive bool
 }
 
-// Difference is an intended one: where the reference's transcript has one text, Warren's has the other.
+// Difference is a deliberate difference: a text in the reference's transcript and Warren's replacement for it.
 type Difference struct{ Reason, Reference, Warren string }
 
 // Suite holds what a set of scenarios has in common.

@@ -36,7 +36,7 @@ type Count struct {
 	Confirmed   int
 	Refused     int // nacked by the broker
 	Unknown     int // unconfirmed when the connection was lost
-	Delivered   int // different messages
+	Delivered   int // distinct messages
 	Redelivered int // repeated deliveries
 	Late        int // out of order, because the first delivery was lost with a connection
 	Missing     int // confirmed and not delivered yet
@@ -117,7 +117,7 @@ func (l *Ledger) DrawLine() {
 	l.line, l.count.Beyond = time.Now(), 0
 }
 
-// unknown notes that n messages were on the way when a connection was lost.
+// unknown records that n messages were in flight when a connection was lost.
 func (l *Ledger) unknown(n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -27,7 +27,7 @@ type Config struct {
 
 	RabbitMQ bool // false for Warren
 	Counted  bool // the queue adds a delivery count to requeued messages
-	Rotates  bool // it puts a requeued message behind those that were requeued earlier
+	Rotates  bool // the queue puts a requeued message behind those that were requeued earlier
 	Resumed  bool // an earlier pass may have requeued only a part of its preview
 }
 

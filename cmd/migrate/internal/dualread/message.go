@@ -34,9 +34,9 @@ type delivery struct {
 	fingerprint uint32 // the same in both protocols, unless the message is native; 0 if unknown
 	requeues    int64
 
-	only091 bool // set over AMQP 0-9-1
+	only091 bool // set only when read over AMQP 0-9-1
 
-	// These are set over AMQP 1.0.
+	// These fields are set only when read over AMQP 1.0.
 	origin origin
 	head   []byte // the sections before the body, without the annotations of this delivery
 	offset int64  // in a stream

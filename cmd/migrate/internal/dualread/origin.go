@@ -12,13 +12,14 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// origin is what the AMQP 1.0 form of a message reveals about its publisher. The highest value of any field decides.
+// origin classifies a message by what its AMQP 1.0 form reveals about the publisher's protocol. The highest class of
+// any field applies.
 type origin uint8
 
 const (
-	convertible origin = iota // AMQP 0-9-1 can express all of it
-	doubtful                  // it needs AMQP 1.0, unless it was converted from another protocol
-	native                    // no conversion produces it
+	convertible origin = iota // AMQP 0-9-1 can express the whole message
+	doubtful                  // the message needs AMQP 1.0, unless it was converted from another protocol
+	native                    // only an AMQP 1.0 publisher can produce the message
 )
 
 const (
@@ -55,7 +56,7 @@ func originOf(s *wire10.Sections) origin {
 	}
 	for key, value := range entries(wire10.SectionValue(s.MessageAnnotations)) {
 		switch name, _ := key.Text(); string(name) {
-		case "x-opt-deaths", "x-opt-rabbitmq-received-time", sentTime, streamOffset, deliveryCount, acquiredCount: // the broker's own
+		case "x-opt-deaths", "x-opt-rabbitmq-received-time", sentTime, streamOffset, deliveryCount, acquiredCount: // annotations added by the broker
 		default:
 			o = max(o, valueOrigin(value), native.when(!isExtension(name) || len(name) > maxShortString))
 		}

@@ -11,9 +11,9 @@ import (
 
 const (
 	pollInterval = 100 * time.Millisecond
-	// maxPlanBytes ends a preview that has grown beyond one batch. Each entry counts entryBytes and its head.
+	// maxPlanBytes limits a preview that has grown beyond one batch. An entry's size is entryBytes plus its head.
 	maxPlanBytes, entryBytes = 64 << 20, 64
-	// maxFruitless is the number of previews in a row after which no message could be taken.
+	// maxFruitless limits the consecutive previews that lead to no forwarded message.
 	maxFruitless = 5
 )
 
@@ -30,11 +30,11 @@ const (
 type entry struct {
 	via         protocol
 	fingerprint uint32
-	requeues    int64  // before the preview
-	head        []byte // of a doubtful message
+	requeues    int64  // requeue count before the preview
+	head        []byte // the sections before the body; set only if the origin is doubtful
 }
 
-// entryFor plans for a message that was read over AMQP 1.0.
+// entryFor returns the plan entry for a message that was read over AMQP 1.0.
 func entryFor(d *delivery) entry {
 	e := entry{via: amqp091, fingerprint: d.fingerprint, requeues: d.requeues}
 	switch d.origin {
@@ -82,8 +82,8 @@ func (p *planner) run(ctx context.Context) error {
 	return errors.New("its messages keep changing between two reads; stop its clients and migrate again, or pass --no-amqp10")
 }
 
-// undoRotation restores the order after an interruption. The messages that were being read then have moved behind
-// the other requeued ones, and their higher count gives them away.
+// undoRotation restores the order after an interruption. The messages that were in flight have moved behind the other
+// requeued ones, and are recognized by their higher requeue count.
 func undoRotation(plan []entry) []entry {
 	postpone := func(n int) []entry { return slices.Repeat([]entry{{via: postponed}}, n) }
 	for start := 1; start < len(plan); start++ {
@@ -99,8 +99,8 @@ func undoRotation(plan []entry) []entry {
 	return plan
 }
 
-// preview reads n messages over AMQP 1.0, or a batch if n is 0. It returns those that it has requeued.
-// If they are the next in order (first), it forwards the leading native messages right away.
+// preview reads n messages over AMQP 1.0, or a batch if n is 0, and returns those that it requeued. If first is set,
+// the messages are next in order, and the leading native ones are forwarded immediately.
 func (p *planner) preview(ctx context.Context, n int, first bool) (plan []entry, err error) {
 	seen, planBytes, redelivered := 0, 0, p.q.cfg.Rotates
 	credit := func() int {
@@ -108,8 +108,8 @@ func (p *planner) preview(ctx context.Context, n int, first bool) (plan []entry,
 		case n > 0:
 			return n - seen
 		case redelivered && (seen < p.batch || (len(plan) > 0 && planBytes < maxPlanBytes)):
-			// Requeuing only some of the requeued messages would reorder them, so all are read. They are read one
-			// by one, because a failing session takes the deliveries with it that it has not sent yet.
+			// Read all previously requeued messages, because requeuing only some would reorder them. Read them one at a
+			// time, because a failing session discards the deliveries that it has not sent yet.
 			return 1
 		}
 		return p.batch - seen

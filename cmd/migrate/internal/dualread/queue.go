@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/wait"
 )
 
-// maxHeldBytes bounds the messages that are held back until their consumer has read all of its share.
+// maxHeldBytes limits the messages that are held back until their consumer has read its whole batch.
 const maxHeldBytes = 16 << 20
 
 // Queue is a forward.Source for a classic or quorum queue. It attaches the next consumer only when all messages of
@@ -32,11 +32,11 @@ type Queue struct {
 
 	// These belong to the reading goroutine until it has closed out.
 	current   consumer
-	sent      int // messages of current
+	sent      int // number of messages forwarded from the current consumer
 	forwarded int
 
 	mu    sync.Mutex
-	acks  []uint64 // for current
+	acks  []uint64 // pending acknowledgements for the current consumer
 	acked chan struct{}
 }
 
@@ -82,7 +82,7 @@ func (q *Queue) Ack(tags []uint64) error {
 	return nil
 }
 
-// Cancel implements forward.Source. The current consumer still reads its share.
+// Cancel implements forward.Source. The current consumer still finishes its batch.
 func (q *Queue) Cancel() error {
 	q.cancel()
 	return nil
@@ -96,8 +96,8 @@ func (q *Queue) Close(ctx context.Context) error {
 	return q.detach(ctx)
 }
 
-// visit reads a consumer's share, and forwards the messages that take accepts. It returns when the source has
-// requeued the others, or with io.EOF after Cancel.
+// visit reads a consumer's batch, and forwards the messages that the take callback accepts. It returns when the source
+// has requeued the others, or with io.EOF after Cancel.
 func (q *Queue) visit(ctx context.Context, attach func(ready int) (consumer, error), take func(*delivery) (bool, error)) error {
 	select {
 	case <-q.canceled:

@@ -59,7 +59,7 @@ func (s *streamSource) Receive(ctx context.Context) ([]forward.Message, error) {
 }
 
 func (s *streamSource) complete(ctx context.Context, d *delivery) error {
-	d.offset = max(d.offset, s.next) // an invalid message has none
+	d.offset = max(d.offset, s.next) // an invalid message has no offset
 	if d.origin != native && !s.only10 {
 		m, err := s.read091(ctx, d.offset)
 		if err == nil {
@@ -129,7 +129,7 @@ func (s *streamSource) Close(ctx context.Context) error {
 	return err
 }
 
-// LastOffset reads the last chunk of a stream that is not empty over AMQP 1.0, and returns its last offset.
+// LastOffset returns the last offset of a non-empty stream, by reading its last chunk over AMQP 1.0.
 func LastOffset(ctx context.Context, cfg Config) (int64, error) {
 	r, err := cfg.dial10(ctx, "last", 0)
 	if err != nil {

@@ -17,7 +17,7 @@ func (p *planner) previewAround(ctx context.Context) error {
 	} else if err != nil || !p.q.cfg.Rotates {
 		return err
 	}
-	// The batch is in its order again only after each of its messages has been requeued once more.
+	// The batch returns to its original order only after each of its messages has been requeued once more.
 	var decided []entry
 	for err == nil && len(p.plan) > 0 {
 		preview, n := p.preview, p.runLength()

@@ -33,7 +33,7 @@ func Recover(arguments map[string]any, propertiesKey string) (wire.Table, bool) 
 	return typed, new(search).table(0, arguments, slices.Sorted(maps.Keys(arguments)), true, typed, matches)
 }
 
-// Guess returns the most likely reading of a value. certain is false if another one is plausible and not equal to it.
+// Guess returns the most likely typed value for a JSON value. certain is false if a different value is also plausible.
 func Guess(value any) (typed any, certain bool) {
 	certain = true
 	guess := func(v any) any {
@@ -118,7 +118,7 @@ type reading struct {
 	add   func(hash) hash
 }
 
-// readings returns the most likely reading of a scalar first.
+// readings returns the typed values that a JSON scalar can stand for, most likely first.
 func readings(value any) []reading {
 	switch v := value.(type) {
 	case nil:

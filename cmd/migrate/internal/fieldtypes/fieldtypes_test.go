@@ -52,7 +52,7 @@ func TestRecoverFindsTheTypesOfABinding(t *testing.T) {
 	}
 }
 
-func TestGuessAdmitsDoubt(t *testing.T) {
+func TestGuessReportsAmbiguousValues(t *testing.T) {
 	for text, want := range map[string]bool{`"a"`: true, `60000`: true, `-0.5`: true, `["undefined"]`: false, `{"a":2.15}`: false, `1577836800`: false} {
 		if _, certain := Guess(arguments(text)); certain != want {
 			t.Errorf("Guess(%s) is certain: %v, want %v", text, certain, want)

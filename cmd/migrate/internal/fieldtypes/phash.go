@@ -27,7 +27,7 @@ func (h hash) words(multiple, x, y uint32) hash {
 
 func (h hash) tuple(size uint32) hash { return h.words(9, size, 0) }
 
-// endList follows the elements of a list of tuples.
+// endList hashes the end of a list of tuples.
 func (h hash) endList() hash { return h.words(2, 2, 0) }
 
 func (h hash) atom(name string) hash {
@@ -55,7 +55,7 @@ func (h hash) integer(n int64) hash {
 
 func (h hash) float(f float64) hash {
 	bits := math.Float64bits(f)
-	if f == 0 { // of either sign
+	if f == 0 { // positive or negative zero
 		bits = 0
 	}
 	return h.words(12, uint32(bits>>32), uint32(bits))

@@ -25,10 +25,10 @@ type Clients struct {
 	meta *meta.Meta
 }
 
-// New returns the clients of the node with a name.
+// New returns the Clients of the named node.
 func New(node string, m *meta.Meta) *Clients { return &Clients{node: node, meta: m} }
 
-// List returns the open connections with a name, or all of them for "".
+// List returns the open connections with the given name, or all of them for "".
 func (c *Clients) List(name string) []core.Info {
 	if l := c.Broker.Load(); l != nil {
 		return l.Connections(name)
@@ -44,7 +44,7 @@ func (c *Clients) Count() int {
 	return 0
 }
 
-// Close closes the client connection with a name, and reports whether it existed.
+// Close closes the named client connection, and reports whether it existed.
 func (c *Clients) Close(name, reason string) bool {
 	l := c.Broker.Load()
 	return l != nil && l.Close(name, reason)
@@ -69,7 +69,7 @@ func (c *Clients) Open(ctx context.Context, id *auth.Identity, from, vhost strin
 	return direct.New(broker).Open(ctx, id, from, vhost)
 }
 
-// Connections describes the open connections with a name, or all of them for "".
+// Connections describes the open connections with the given name, or all of them for "".
 func (c *Clients) Connections(name string, second int64, r *stats.Ranges) (list []management.Connection) {
 	for _, i := range c.List(name) {
 		list = append(list, management.DescribeConnection(c.node, &i, second, r))

@@ -1,4 +1,4 @@
-// Package gateway gives the XMPP gateway the cluster state from which it decides whether this node connects.
+// Package gateway provides the cluster state that decides which node connects to the XMPP server.
 package gateway
 
 import (

@@ -22,7 +22,8 @@ type Ineligibility struct {
 	reasons Reason
 }
 
-// NewIneligibility returns an empty set of reasons. Every Set reports to yield whether any reason remains.
+// NewIneligibility returns an empty set of reasons. Each Set calls yield with true if any reason remains, and false
+// otherwise.
 func NewIneligibility(yield func(bool)) *Ineligibility { return &Ineligibility{yield: yield} }
 
 // Set adds or removes a reason.

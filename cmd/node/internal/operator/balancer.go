@@ -52,7 +52,7 @@ func (b Balancer) Ineligible(name string) string {
 	return ""
 }
 
-// running finds the running node with a name. It returns the zero Node if there is none.
+// running finds a running node by name. It returns the zero Node if there is none.
 func (b Balancer) running(name string) meta.Node {
 	for _, node := range b.Meta.Nodes() {
 		if node.Name == name && b.View.Alive(node.ID) {

@@ -54,7 +54,7 @@ func (r *Replication) Sight() management.Sight {
 			Snapshot: f.Snapshot, SnapshotBytes: f.SnapshotBytes, SnapshotAt: sinceEpoch(f.SnapshotAt), Followers: []management.Follower{},
 		}
 		for _, other := range f.Followers {
-			if r.Meta.Replaced(other.ServerID) { // followers go by name, and a new node may have this one
+			if r.Meta.Replaced(other.ServerID) { // followers are listed by name, which a new node may have reused
 				continue
 			}
 			bytes, since := g.Lacks(other.Last)

@@ -36,7 +36,7 @@ type ExchangeConfig struct {
 // EventExchange keeps amq.rabbitmq.event declared while its plugin is enabled.
 type EventExchange struct {
 	cfg   ExchangeConfig
-	check chan struct{} // the exchange may be missing
+	check chan struct{} // signaled when the exchange may be missing
 }
 
 // NewEventExchange returns an EventExchange. Call Watch before Run.

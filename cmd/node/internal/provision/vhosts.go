@@ -77,7 +77,7 @@ func (v *VHosts) applyDefaults(ctx context.Context, vhost string) error {
 	return errors.Join(errs...)
 }
 
-// grant grants a user's permissions, creates the user if necessary, and records both in made.
+// grant grants a user's permissions, creates the user if necessary, and records both changes in `made`.
 func (v *VHosts) grant(ctx context.Context, u User, made *management.Made) error {
 	if _, exists := v.Meta.User(u.Permission.User); !exists {
 		user := u.Account(v.Hashing)

@@ -40,7 +40,7 @@ func New(m *meta.Meta, cfg usage.Config) *Quotas {
 func (q *Quotas) followVHosts(changes []topology.Change) {
 	for _, c := range changes {
 		switch c.Kind {
-		case topology.Reset: // no change follows for a virtual host that is gone
+		case topology.Reset: // a reset sends no separate change for a deleted virtual host
 			for _, t := range q.Limiter.Tenants() {
 				if !t.User {
 					q.loadVHost(t.Name)

@@ -40,7 +40,7 @@ func TestRabbitMQCounters(t *testing.T) {
 	}
 }
 
-// logged returns the lines that a Recorder logs for what observe reports.
+// logged runs the observe callback and returns the lines that the Recorder logs.
 func logged(t *testing.T, observe func(*Recorder)) []string {
 	var log strings.Builder
 	synctest.Test(t, func(t *testing.T) {

@@ -40,7 +40,7 @@ func warningFor(s *queue.Settings, c queue.Counter) string {
 	}
 }
 
-// subject is what one warning is about. Without a queue, it stands for all queues beyond maxSubjects.
+// subject is the queue and reason of a warning. Without a queue, it stands for all queues beyond maxSubjects.
 type subject struct{ text, reason, vhost, queue string }
 
 type tally struct {

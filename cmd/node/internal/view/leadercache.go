@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// leaderCacheTime is how long a result of RemoteLeaders is reused at least.
+// leaderCacheTime is the minimum time for which a result of RemoteLeaders is cached.
 const leaderCacheTime = 100 * time.Millisecond
 
 // LeaderCache finds the leader of any group. A listing asks once per queue, so it reuses remote results.
