@@ -240,6 +240,19 @@ func (s *healthAPI) replicated(vhost string, match func(*topology.Queue, Place) 
 	return list
 }
 
+// visibleQueues removes the queues of virtual hosts that the caller may not see, and reports whether it removed any.
+// Hidden queues must still fail a check.
+func visibleQueues(r *http.Request, all []affectedQueue) (visible []affectedQueue, hidden bool) {
+	allowed := make(map[string]bool) // cached, because an access check can query an external backend
+	visible = slices.DeleteFunc(all, func(q affectedQueue) bool {
+		if _, known := allowed[q.VHost]; !known {
+			allowed[q.VHost] = api.CallerOf(r.Context()).CanSeeVHost(q.VHost)
+		}
+		return !allowed[q.VHost]
+	})
+	return visible, len(visible) < len(all)
+}
+
 // quorumCritical fails if, without this node, a queue would lose its majority or depend on a lagging replica. An empty
 // group counts too, because the next queue may be placed in it.
 func (s *healthAPI) quorumCritical(w http.ResponseWriter, r *http.Request, _ api.Params) error {
@@ -259,6 +272,7 @@ func (s *healthAPI) quorumCritical(w http.ResponseWriter, r *http.Request, _ api
 		used[q.Group] = true
 		return slices.Contains(critical, q.Group)
 	})
+	list, hidden := visibleQueues(r, list)
 	for _, id := range critical {
 		if !used[id] {
 			name := fmt.Sprintf("queue group %d", id)
@@ -268,7 +282,7 @@ func (s *healthAPI) quorumCritical(w http.ResponseWriter, r *http.Request, _ api
 	if h.MetadataAtEdge || metadataNeeds(self, h, views) {
 		list = append(list, affectedQueue{"rabbitmq_metadata", "rabbitmq_metadata", "(not applicable)", "process"})
 	}
-	if len(list) > 0 {
+	if len(list) > 0 || hidden {
 		return unhealthy("There are quorum queues that would lose their quorum if the target node is shut down", map[string]any{"queues": list})
 	}
 	return healthy(w)
@@ -276,15 +290,18 @@ func (s *healthAPI) quorumCritical(w http.ResponseWriter, r *http.Request, _ api
 
 // leaderless fails if a queue that matches the path has no leader. A queue without a replica on this node is assumed to
 // have a leader while a majority of its replicas is online.
-func (s *healthAPI) leaderless(w http.ResponseWriter, _ *http.Request, p api.Params) error {
+func (s *healthAPI) leaderless(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	names, err := pattern.Compile(p["pattern"])
 	if err != nil {
 		return api.BadRequest(err.Error())
 	}
-	list := s.replicated(p["vhost"], func(q *topology.Queue, place Place) bool {
-		return names.Match(q.Name) && (place.Leader == "" || len(place.Online) <= len(place.Members)/2)
+	list := s.replicated(p["vhost"], func(_ *topology.Queue, place Place) bool {
+		return place.Leader == "" || len(place.Online) <= len(place.Members)/2
 	})
-	if len(list) > 0 {
+	// The pattern applies only to visible queues. Otherwise, the status would let a caller guess hidden names.
+	list, hidden := visibleQueues(r, list)
+	list = slices.DeleteFunc(list, func(q affectedQueue) bool { return !names.Match(q.Name) })
+	if len(list) > 0 || hidden {
 		return unhealthy("Detected quorum queues without an elected leader", map[string]any{"queues": list})
 	}
 	return healthy(w)

@@ -116,6 +116,21 @@ func TestQuorumHealthChecks(t *testing.T) {
 		{"GET " + leaders + "all-vhosts/pattern/%5Eb", 200, ok},
 		{"GET " + leaders + "all-vhosts/pattern/%28", 400, `"error":"bad_request"`},
 	})
+
+	w.health.MetadataReady = true
+	w.addUser("outsider", "management")
+	w.addUser("insider", "management", "/")
+	w.addUser("monitor", "monitoring")
+	for _, path := range []string{critical, leaders + "all-vhosts", leaders + "vhost/%2F", leaders + "vhost/%2F/pattern/%5Ea"} {
+		for user, wantName := range map[string]bool{"outsider": false, "insider": true, "monitor": true} {
+			if got := w.as(user, "GET "+path); got.Code != 503 || strings.Contains(got.Body.String(), "a.1") != wantName {
+				t.Errorf("%s as %s: %d %s", path, user, got.Code, got.Body)
+			}
+		}
+	}
+	if got := w.as("outsider", "GET "+leaders+"all-vhosts/pattern/%5Eb"); got.Code != 503 {
+		t.Errorf("status %d reveals that a hidden queue does not match the pattern", got.Code)
+	}
 }
 
 func TestMetadataHealthChecks(t *testing.T) {
