@@ -25,7 +25,7 @@ import (
 const (
 	// probeTimeout bounds one request to a queue's leader.
 	probeTimeout = 2 * time.Second
-	// The pause between probes doubles from the first to the second of these.
+	// The pause between probes doubles from the minimum to the maximum.
 	firstCleanupPause = 5 * time.Millisecond
 	lastCleanupPause  = 250 * time.Millisecond
 	// maxScannedBindings and maxProbes bound the search for a binding that keeps an auto-delete
@@ -123,13 +123,13 @@ type bindingSearch struct {
 	kept    bool              // the exchange stays, whichever node has failed
 	queues  []*topology.Queue // otherwise it stays if one of these does; at most one per leader
 	targets []edge.Target     // the target of each queue
-	scanned int               // bindings
+	scanned int               // number of bindings scanned
 	visited []*topology.Exchange
 }
 
 // from follows the bindings of x, and those of the auto-delete exchanges that they lead to.
 func (s *bindingSearch) from(d *Definitions, t *topology.Topology, x *topology.Exchange) {
-	if !x.AutoDelete || slices.Contains(s.visited, x) { // a cycle of bindings keeps itself
+	if !x.AutoDelete || slices.Contains(s.visited, x) { // exchanges in a binding cycle keep each other alive
 		s.kept = true
 		return
 	}

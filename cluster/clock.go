@@ -15,7 +15,7 @@ import (
 
 const (
 	clockCheckInterval = 2 * time.Second
-	clockStartWait     = 3 * time.Second // for the clocks of more nodes, if the known ones disagree
+	clockStartWait     = 3 * time.Second // wait for more nodes' clocks if the known ones disagree
 	skewLimit          = time.Second     // more skew is logged
 	skewWarnInterval   = 10 * time.Minute
 )

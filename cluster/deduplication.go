@@ -12,7 +12,7 @@ import (
 // trimAtOnce is about how many IDs one log entry removes from deduplication windows.
 const trimAtOnce = 8 * queue.TrimLimit
 
-// trimWindows releases the deduplication windows that no publish releases: the expired IDs of idle queues, and the
+// trimWindows frees deduplication state that publishing would never free: the expired IDs of idle queues, and the
 // windows of exchanges that no longer deduplicate. It costs nothing in a group without windows.
 func (r *reconciler) trimWindows(ctx context.Context) error {
 	var ids uint64

@@ -26,7 +26,7 @@ type Leading struct {
 	Stopping func() bool // reports whether this process is stopping; used for transient queues only
 	// DeadLetter forwards dead-lettered messages; see leader.Config.
 	DeadLetter func(ctx context.Context, s queue.Settings, d leader.Dead, done func(error))
-	// CountReturns, VHosts, Filters and Releases are leader.Config's.
+	// CountReturns, VHosts, Filters and Releases are passed to leader.Config.
 	CountReturns bool
 	VHosts       *stats.VHosts
 	Filters      *stats.Filters

@@ -23,7 +23,7 @@ type Liveness struct {
 	Self leader.EdgeID
 	// Peers returns the processes that membership knows.
 	Peers func() []Peer
-	// Registered lists the processes in the meta group. Alive is false for those that it has given up.
+	// Registered lists the processes in the meta group. Alive is false for those that it has declared dead.
 	Registered func() []Peer
 	// Connected reports whether the link to a node is up.
 	Connected func(serverID string) bool
@@ -93,8 +93,8 @@ func (l *Liveness) Exited(e leader.EdgeID) bool {
 		slices.ContainsFunc(l.Peers(), func(p Peer) bool { return p.ID.Node == e.Node && p.ID.Epoch > e.Epoch })
 }
 
-// Holders lists the processes that a new leader must wait for, this one included. A process is left
-// out only if it has exited, or if the meta group has given it up and this node cannot see it either.
+// Holders lists the processes that a new leader must wait for, including this one. It omits a process only if that has
+// exited, or if the meta group has declared it dead and this node cannot reach it either.
 func (l *Liveness) Holders() []leader.EdgeID {
 	newest := make(map[string]Peer)
 	for _, p := range slices.Concat(l.Registered(), l.Peers()) {

@@ -95,10 +95,10 @@ func (k *cutter) run(ctx context.Context) (*Capture, error) {
 // attempt is one pass through the steps in the package's documentation.
 type attempt struct {
 	*cutter
-	id      uint64 // names its pauses; not 0
+	id      uint64 // identifies the attempt's pauses; never 0
 	limit   time.Duration
 	capture *Capture
-	groups  map[uint64][]*topology.Queue // that take part
+	groups  map[uint64][]*topology.Queue // the groups that take part
 
 	mu          sync.Mutex // guards the fields below, and leaderless, while a step runs
 	final       bool       // another attempt would fail too
@@ -221,8 +221,8 @@ func (a *attempt) step(kind pb.BackupStep_Kind, queues map[uint64][]*topology.Qu
 	return all, err
 }
 
-// check returns why the groups cannot be backed up in these states. A primary keeps its decision until all parts are
-// applied, so a transaction is partly applied exactly if it is both decided and prepared.
+// check returns an error if the groups cannot be backed up in these states. A primary keeps its decision until all
+// parts are applied, so a transaction is partly applied if and only if it is both decided and prepared.
 func (a *attempt) check(states replies) error {
 	decided, split := states.decided(), false
 	for _, state := range states {

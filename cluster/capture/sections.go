@@ -51,13 +51,14 @@ func smallQueues(queues []*queue.Capture) int {
 	return len(queues)
 }
 
-// location is where a message is in the log, with what consumers have changed about it since.
+// location is a message's position in the log, plus any modifications that consumers have made to it.
 type location struct {
 	queue.Ref
 	modification *queue.Modification
 }
 
-// messagesOf yields the location of each message with its record, which lacks the stored fields and is reused.
+// messagesOf yields each message's location and backup record. The record is reused, and lacks the fields that are
+// stored in the log.
 func messagesOf(q *queue.Capture) iter.Seq2[location, *backup.Message] {
 	return func(yield func(location, *backup.Message) bool) {
 		var m backup.Message

@@ -64,7 +64,7 @@ func describe(s *queue.State, reply *pb.BackupCaptureReply) {
 func (src *localSource) resume() {
 	if backup := src.pausedFor.Load(); backup != 0 {
 		step := &pb.BackupStep{Kind: pb.BackupStep_CUT, Backup: backup}
-		_, _ = src.service.readIndex(context.WithoutCancel(src.ctx), src.group, step) // if this fails, they expire
+		_, _ = src.service.readIndex(context.WithoutCancel(src.ctx), src.group, step) // if this fails, the pauses expire
 	}
 }
 

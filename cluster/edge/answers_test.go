@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// An older leader ignores an answer that it does not know, so the message would stay unacknowledged.
+// An older leader ignores a settlement outcome that it does not know, so the message would stay unacknowledged.
 func TestOlderLeadersGetOnlyOutcomesThatTheySupport(t *testing.T) {
 	for sent, older := range map[leader.Answer]leader.Answer{leader.Skip: leader.Ack, leader.Interrupt: leader.Requeue, leader.Fail: leader.Fail} {
 		encoded := toRequest(leader.Settle{Answer: sent})

@@ -39,7 +39,7 @@ type attachment struct {
 	pendingCancels map[uint64]struct{} // released consumers whose cancellation the engine has not confirmed
 	term           uint64              // highest term seen from a leader
 	releasing      int                 // number of subscriptions in the releasing state
-	progress       chan struct{}       // see progressing
+	progress       chan struct{}       // closed when a settlement commits or a subscription ends
 }
 
 // consumeLink is one connection to an engine, local or remote.
@@ -195,7 +195,7 @@ func (a *attachment) resumption() []leader.Request {
 				s.newSettle(leader.Answer(kind))
 			}
 		}
-		s.cancel = false // Resume says so
+		s.cancel = false // the Resume request carries the cancellation
 		consumer := s.takeCredit()
 		switch {
 		case s.state == subscribing:

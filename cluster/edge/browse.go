@@ -102,7 +102,7 @@ func fromBrowsed(m *pb.Browsed) (leader.Browsed, error) {
 	}, nil
 }
 
-// toTime is Unix nanoseconds, 0 for the zero time.
+// toTime converts a time to Unix nanoseconds, and the zero time to 0.
 func toTime(t time.Time) int64 {
 	if t.IsZero() {
 		return 0

@@ -113,8 +113,8 @@ func (e *Edge) retryCall(ctx context.Context, t Target, id queue.ID, r *pb.CallR
 	}
 }
 
-// callCounting is call for a request that counts the messages that it removes. interrupted reports that an earlier
-// attempt may have removed some, which the response does not count.
+// callCounting is like call, for a request whose response counts removed messages. interrupted means that an earlier
+// attempt may have removed messages that the count omits.
 func (e *Edge) callCounting(ctx context.Context, id queue.ID, r *pb.CallRequest) (_ *pb.CallReply, interrupted bool, _ error) {
 	t, ok := e.target(id)
 	if !ok {

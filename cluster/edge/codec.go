@@ -227,7 +227,7 @@ func fromSpans(rs []*pb.Span) []leader.Span {
 	return list
 }
 
-// refinedAnswer returns 0 for an answer that every release supports.
+// refinedAnswer returns 0 for a settlement outcome that every release supports.
 func refinedAnswer(a leader.Answer) uint32 {
 	if a == a.Basic() {
 		return 0

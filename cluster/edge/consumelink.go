@@ -87,8 +87,8 @@ func (a *attachment) connectRemote(ctx context.Context, node string) (*consumeLi
 			m, err := stream.Recv()
 			if err != nil {
 				if status.Code(err) == codes.Unavailable {
-					// The connection broke. The leader may take that for the end of this
-					// process, and then it does not wait for the lease.
+					// The connection broke. The leader may conclude that this process has exited, and then it does not
+					// wait for the lease to expire.
 					lease.Revoke()
 				}
 				return

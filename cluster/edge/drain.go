@@ -6,15 +6,15 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// drainRequest is a call of Drain without a response.
+// drainRequest is a Drain call that awaits the leader's response.
 type drainRequest struct {
 	keepCredit bool
 	done       func(leader.Drained)
 }
 
-// Drain calls done behind all deliveries, once the consumer has used its message credit or the queue has nothing more
-// for it. Unless keepCredit is set, the unused credit is taken back. done is called like a method of Deliveries: once,
-// whichever leader responds, and not after the deliveries have ended. It needs level 3.
+// Drain calls done after all deliveries, once the consumer has used its message credit or no more messages are
+// available. Unused credit is revoked unless keepCredit is set. done follows the rules of Deliveries: it is called
+// once, even across leader changes, and never after deliveries have ended. Drain needs level 3.
 func (h *Subscription) Drain(keepCredit bool, done func(leader.Drained)) {
 	s := h.s
 	s.a.mu.Lock()
@@ -25,15 +25,15 @@ func (h *Subscription) Drain(keepCredit bool, done func(leader.Drained)) {
 	}
 }
 
-// WatchActive calls changed, like a method of Deliveries, whenever the result of Active changes because of a single
-// active consumer election.
+// WatchActive calls changed whenever a single active consumer election changes the result of Active. The callback
+// follows the rules of Deliveries.
 func (h *Subscription) WatchActive(changed func(active bool)) {
 	h.s.a.mu.Lock()
 	defer h.s.a.mu.Unlock()
 	h.s.activeChanged = changed
 }
 
-// flushDrain appends the first drain, unless the current link has carried it. The caller holds a.mu.
+// flushDrain appends the oldest drain request, unless it was sent over the current link. The caller holds a.mu.
 func (s *subscription) flushDrain(requests []leader.Request) []leader.Request {
 	if len(s.drains) == 0 || s.drainSent || s.state != consuming {
 		return requests
@@ -42,7 +42,7 @@ func (s *subscription) flushDrain(requests []leader.Request) []leader.Request {
 	return append(requests, leader.Drain{Sub: s.id, KeepCredit: s.drains[0].keepCredit})
 }
 
-// drained takes the response to a drain, and returns the call to make without a.mu, or nil. The caller holds a.mu.
+// drained handles a drain response, and returns a callback to run after unlocking, or nil. The caller holds a.mu.
 func (s *subscription) drained(ev leader.Drained) func() {
 	if !s.drainSent || s.state != consuming {
 		return nil
@@ -56,7 +56,7 @@ func (s *subscription) drained(ev leader.Drained) func() {
 	return func() { done(ev) }
 }
 
-// activated takes an Active event, and returns the call to make without a.mu, or nil. The caller holds a.mu.
+// activated handles an Active event, and returns a callback to run after unlocking, or nil. The caller holds a.mu.
 func (s *subscription) activated(active bool) func() {
 	before, changed := s.active, s.activeChanged
 	s.active = active

@@ -46,7 +46,7 @@ func TestDeliveryLeaseLastsWhileTheLeaderLeads(t *testing.T) {
 				if _, err := e.Subscribe(t.Context(), rigQueue, leader.Consumer{Messages: 1, Bytes: 1 << 20}, h); err != nil {
 					t.Fatal(err)
 				}
-				time.Sleep(time.Minute) // a slow client alone causes no flag
+				time.Sleep(time.Minute) // a slow client alone does not set the redelivered flag
 				deliveries := append(h.take(), got.Delivery)
 				wantBodies(t, "deliveries", deliveries, "2", "1")
 				wantExpired := func(want bool) {

@@ -68,7 +68,7 @@ type restorer struct {
 	e    *Edge
 	next func() ([]byte, error)
 
-	ended      error     // what next returned last, if that was an error or io.EOF
+	ended      error     // the error from next, including io.EOF
 	flights    []*flight // unconfirmed, in order
 	bytes      int       // total size of flights
 	confirmed  uint64    // number of batches

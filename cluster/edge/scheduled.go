@@ -65,7 +65,7 @@ func (e *Edge) ChangeScheduled(ctx context.Context, id queue.ID, c leader.Schedu
 	return count, nil
 }
 
-// tryChange makes one attempt. sent is false if the request surely reached no leader.
+// tryChange makes one attempt. sent is false if the request definitely did not reach a leader.
 func (e *Edge) tryChange(ctx context.Context, t Target, r *pb.CallRequest) (reply *pb.CallReply, sent bool, err error) {
 	finding, cancel := context.WithTimeout(ctx, tryTimeout)
 	defer cancel()

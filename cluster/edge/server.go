@@ -106,7 +106,7 @@ func (s *Server) Consume(stream grpc.BidiStreamingServer[pb.ConsumeRequest, pb.C
 	defer cancel()
 	events := newOutbox(ctx, cancel, func(ev any) error {
 		if ev == nil {
-			return errEvicted // ends the stream behind the events that came before
+			return errEvicted // ends the stream after the earlier events
 		}
 		return stream.SendMsg(ev)
 	})

@@ -45,7 +45,7 @@ func (l *flakyLog) Propose(batch []byte, done func([]queue.Answer, error)) {
 	}
 }
 
-// local is a node that leads group 1 now and then.
+// local is a node whose leadership of group 1 the test controls.
 type local struct {
 	mu     sync.Mutex
 	engine *leader.Engine

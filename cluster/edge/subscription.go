@@ -31,7 +31,7 @@ type subscription struct {
 	messages  int               // credit left
 	bytes     int64             // credit left
 	unacked   map[uint64]uint32 // leader.Delivery.Returned by sequence number
-	next      uint64            // if it reads: the message that comes next, or 0 if that is not known yet
+	next      uint64            // next message for a stream consumer or browser; 0 if not known yet
 	active    bool              // false while another consumer is the single active consumer
 	queued    bool
 	requested bool                                // Subscribe or Get was sent over the current link
@@ -41,14 +41,14 @@ type subscription struct {
 	last      uint64                              // number of its last settlement
 
 	modified      []leader.Settle // outcomes with a modification; not numbered or sent yet
-	drains        []drainRequest  // without a response
-	drainSent     bool            // the first of them was sent over the current link
+	drains        []drainRequest  // awaiting a response
+	drainSent     bool            // drains[0] was sent over the current link
 	peakCredit    int             // the highest message credit so far, if it began with none
 	activeChanged func(bool)      // may be nil
 
 	// resumed is set if s held messages while its link was replaced. The leader may have given them to another consumer.
 	resumed bool
-	// heldUntilDeleted is set if the queue was deleted and no other consumer can have got the messages of s.
+	// heldUntilDeleted is set if the queue was deleted before another consumer could receive the messages of s.
 	heldUntilDeleted bool
 
 	outcome chan error      // result of Subscribe
@@ -356,8 +356,8 @@ func (s *subscription) startRequest() leader.Request {
 	return leader.Subscribe{Sub: s.id, Queue: s.queue, Consumer: s.takeCredit()}
 }
 
-// takeCredit returns the consumer with its current credit, for a request that replaces the unsent credit. A negative
-// message credit would mean unlimited there, so it stays for the next Credit request. The caller holds a.mu.
+// takeCredit returns the consumer with its current credit, for a request that replaces the unsent credit. In that
+// request a negative message credit would mean unlimited, so it is left for the next Credit. The caller holds a.mu.
 func (s *subscription) takeCredit() leader.Consumer {
 	s.clearPendingCredit()
 	c := s.consumer

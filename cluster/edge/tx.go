@@ -60,7 +60,7 @@ func aborted(reason queue.TxReason, id queue.ID) error {
 	return &leader.TxAbortedError{TxRefusal: queue.TxRefusal{Reason: reason, Queue: id}}
 }
 
-// commitWithRetries starts a transaction again, under a new ID, after an abort whose cause may pass.
+// commitWithRetries retries a transaction under a new ID if it was aborted for a temporary reason.
 func (e *Edge) commitWithRetries(ctx context.Context, messages []queue.Routed, held []heldDelivery) error {
 	began := time.Now()
 	for tries := 0; ; tries++ {
@@ -73,8 +73,8 @@ func (e *Edge) commitWithRetries(ctx context.Context, messages []queue.Routed, h
 		case !ok, abort.Reason == queue.TxQueueDeleted && publishesTo(messages, abort.Queue):
 			return err
 		case abort.Reason == queue.TxQueueDeleted && (len(messages) == 0 || heldUntilDeleted(ctx, held, abort.Queue)):
-			// Settling a deleted queue's messages has no effect. With publishes it is refused if another consumer
-			// may have committed the same messages before the deletion.
+			// Settling a deleted queue's messages has no effect. A transaction that also publishes is refused if
+			// another consumer may have committed the same messages before the deletion.
 			held = slices.DeleteFunc(slices.Clone(held), func(h heldDelivery) bool { return h.Queue == abort.Queue })
 			continue
 		case abort.Reason == queue.TxQueueDeleting && time.Since(began) < deletionTimeout:

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// The messages of a prepared part are written twice, and must keep what the steps of a publish need.
+// A prepared part's messages are written to the log twice, and must keep the fields that publishing depends on.
 func TestPreparedMessagesAreDeduplicatedAndScheduled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTxRig(t)

@@ -17,7 +17,7 @@ const maxFinished = 4096
 type coordinator struct {
 	mu    sync.Mutex
 	last  uint64
-	open  map[Target][]uint64 // the numbers of the running transactions with a part there, ascending
+	open  map[Target][]uint64 // by target: numbers of the running transactions, ascending
 	done  map[uint64][]uint64 // by group: the finished transactions whose decisions it still keeps
 	stats TxStats
 }
@@ -76,7 +76,7 @@ func (c *coordinator) finished(primary Target, number uint64) {
 	}
 }
 
-// command returns a step of a running transaction for t. The step also tells t what it may forget.
+// command builds a step of a running transaction for t. It also identifies the transactions that t may forget.
 func (c *coordinator) command(step queue.TxStep, id queue.TxID, t Target) queue.Tx {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -70,7 +70,7 @@ func (h heldDelivery) forget() {
 	}
 }
 
-// heldUntilDeleted reports whether no other consumer can have got the deliveries from a deleted queue.
+// heldUntilDeleted reports whether the queue was deleted before another consumer could receive the deliveries.
 func heldUntilDeleted(ctx context.Context, held []heldDelivery, id queue.ID) bool {
 	return !slices.ContainsFunc(held, func(h heldDelivery) bool { return h.Queue == id && !h.s.awaitDeletion(ctx) })
 }

@@ -149,7 +149,7 @@ func (c *Capture) Cut() (copies map[queue.ID]*queue.Capture, err error) {
 	return c.Copy(ids)
 }
 
-// Mark shows the state to inspect, and makes it the one that UnchangedThrough refers to.
+// Mark calls inspect with the current state, and records that state as the baseline for UnchangedThrough.
 func (c *Capture) Mark(inspect func(*queue.State)) {
 	c.group.Locked(func(s *queue.State) {
 		c.changedAt = 0
@@ -157,8 +157,8 @@ func (c *Capture) Mark(inspect func(*queue.State)) {
 	})
 }
 
-// UnchangedThrough fails unless the marked state is also the state at index, which the replica must have applied.
-// It may be called once, and not after Release.
+// UnchangedThrough fails if the state changed between Mark and index. The replica must have applied index. Call it at
+// most once, and not after Release.
 func (c *Capture) UnchangedThrough(index uint64) (err error) {
 	defer c.stopObserving()
 	c.group.Locked(func(s *queue.State) {

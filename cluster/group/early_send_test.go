@@ -116,7 +116,7 @@ func TestAnEntryThatTheLeaderFailedToStoreLeavesReplicasEqual(t *testing.T) {
 	})
 }
 
-// Bursts and Raft's empty requests meet early sends in every order.
+// Early sends interleave with bursts and with Raft's empty requests in every order.
 func TestEarlySendsMixWithOtherRequests(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		disks, a, followers := startWithSlowDisks(t)

@@ -34,7 +34,7 @@ type fsm struct {
 	awaited awaited
 	halted  error // why nothing more is applied, such as level.ErrUnknown or errCorruptReplica
 
-	captures []*Capture // that are not cut yet; guarded by mu
+	captures []*Capture // captures that have not copied their queues yet; guarded by mu
 }
 
 // awaited lists the entries that have unsettled messages according to a restored snapshot, but no body. Entries

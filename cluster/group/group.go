@@ -59,11 +59,11 @@ type Group struct {
 	ledSince atomic.Int64 // Unix nanoseconds; 0 if this node is not the leader
 
 	leadership    atomic.Pointer[leadership] // the latest; nil before the first
-	steppedDownIn atomic.Uint64              // term; see stepDown
+	steppedDownIn atomic.Uint64              // the last term in which stepDown was called
 
 	reader queue.MessageReader
 
-	level atomic.Uint64 // at most the level of the state; see raiseFor
+	level atomic.Uint64 // a lower bound of the state's level; see raiseFor
 
 	proposing sync.Mutex     // keeps proposals in the order of their futures
 	stopping  bool           // no further calls to Raft are allowed

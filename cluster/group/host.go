@@ -26,7 +26,7 @@ type Entries interface {
 	raft.LogStore
 	// Payload returns the immutable data of an entry, even one that Raft has released. fromDisk reports a cache miss.
 	Payload(index uint64) (payload []byte, fromDisk bool, err error)
-	// Body is Payload with the entry's term; raft.ErrLogNotFound: it was compacted.
+	// Body is like Payload, but also returns the term. It returns raft.ErrLogNotFound for a compacted entry.
 	Body(index uint64) (term uint64, payload []byte, err error)
 	// Has reports whether Body would find the entry, without reading it.
 	Has(index uint64) bool
@@ -312,7 +312,7 @@ func (h *Host) Ensure(id uint64, initial []string) error {
 	if errors.Is(err, errAwaitsCopy) {
 		h.awaitsCopy[id] = err
 	}
-	if err == nil && h.discarding[id] != nil { // found corrupt meanwhile; it is opened again when it has left
+	if err == nil && h.discarding[id] != nil { // found corrupt meanwhile; reopened after it is discarded
 		h.mu.Unlock()
 		err := g.stop()
 		h.mu.Lock()
@@ -440,7 +440,7 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 	}
 	g.pauses.group = g
 	h.mu.Lock()
-	h.opening[id] = g // who finds it corrupt from now on reports it
+	h.opening[id] = g // from now on, corruption reports apply to this replica
 	ctx := cmp.Or(h.ctx, context.Background())
 	h.mu.Unlock()
 	g.growth = newGrowth(h.cfg.SnapshotLimits, g.trail)

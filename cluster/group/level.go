@@ -15,7 +15,7 @@ func (g *Group) raiseFor(commands []queue.Command) {
 	}
 	g.fsm.locked(func(s *queue.State) { g.level.Store(s.Level()) })
 	if needed > g.level.Load() {
-		// The result is not needed: the batch behind it fails for the same causes, and raises the level itself.
+		// Ignore the result. If this proposal fails, the following batch either fails too or raises the level itself.
 		g.Propose(queue.EncodeCommands(queue.Level{Level: needed}), func([]queue.Answer, error) {})
 	}
 }

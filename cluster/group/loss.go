@@ -76,7 +76,7 @@ func (g *Group) lose(ctx context.Context, index uint64) error {
 	if len(commands) == 0 {
 		return nil
 	}
-	// This comes first, because the removal may commit even if this node does not learn of it.
+	// Log the loss first, because the removal may commit even if this node never learns of it.
 	for _, attrs := range reports {
 		g.logger.Error("messages lost: their log entry is corrupt on every replica", append(attrs, "index", index)...)
 	}

@@ -126,7 +126,7 @@ func (ps *Pauses) endLocked(p *pause) {
 func (ps *Pauses) submitDelayedLocked() {
 	g := ps.group
 	for _, d := range ps.delayed {
-		d.at = time.Now() // the pause is no part of the log's latency
+		d.at = time.Now() // exclude the pause from the log's latency
 		if d.term == g.raft.CurrentTerm() && !g.steppedDown() {
 			d.pending.ApplyFuture = g.submit(d.batch)
 		} else { // it may depend on a state that another leader has changed since
@@ -147,7 +147,7 @@ func (ps *Pauses) submitLocked(p *proposal, batch []byte) raft.ApplyFuture {
 	return pending
 }
 
-// endIfFullLocked ends the pause if the next proposal would block, because it would keep the lock that ends a pause.
+// endIfFullLocked ends the pause if the next proposal would block while holding the lock needed to end it.
 func (ps *Pauses) endIfFullLocked() {
 	if len(ps.group.proposals) == cap(ps.group.proposals) {
 		ps.endLocked(&ps.proposals)

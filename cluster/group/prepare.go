@@ -33,7 +33,7 @@ func (g *Group) prepare(snapshots raft.SnapshotStore, initial []string) error {
 	if err != nil {
 		return wrapCorruption(err)
 	}
-	g.fsm.awaitSettlement(max(settledBy, last)) // this replica may have applied its whole log, and compacted by that
+	g.fsm.awaitSettlement(max(settledBy, last)) // before the restart, any entry may have settled messages that were then compacted
 	taken, err := snapshots.List()
 	switch {
 	case err != nil:
@@ -64,7 +64,7 @@ func (g *Group) prepare(snapshots raft.SnapshotStore, initial []string) error {
 	if err := g.entries.GetLog(newest.Index, &entry); err != nil {
 		return wrapCorruption(err)
 	}
-	if entry.Term != newest.Term { // the same, with a log that conflicts with the leader's
+	if entry.Term != newest.Term { // as above, but the log conflicts with the leader's
 		return g.entries.DeleteRange(first, last)
 	}
 	return nil

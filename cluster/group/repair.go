@@ -41,7 +41,7 @@ type recordLog interface {
 type repairer struct {
 	group   *Group
 	records recordLog
-	losses  chan loss // to the goroutine that leads
+	losses  chan loss // received by Group.serve
 
 	ineligible bool // the replica refuses leadership transfers; guarded by Host.mu
 
@@ -186,7 +186,7 @@ func (r *repairer) repair(ctx context.Context, record *log.CorruptRecord) error 
 		return found.waiting()
 	}
 	r.fail(record, errNoCopy)
-	if g.raft.State() != raft.Leader { // the request for a copy has made the leader check its own
+	if g.raft.State() != raft.Leader { // the request for a copy made the leader verify its own record
 		return nil
 	}
 	return r.requestLoss(ctx, record)
@@ -267,7 +267,7 @@ func (r *repairer) release(index uint64) error {
 	return g.entries.DeleteRange(first, index)
 }
 
-// replace stores a copy that has the live messages. Compacted to those, it always fits into the record.
+// replace stores a copy that contains the live messages. Compacted to only those, the copy always fits the record.
 func (r *repairer) replace(record *log.CorruptRecord, live []uint32, found search) error {
 	for _, c := range found.different {
 		missing, err := queue.Thinned(c.payload, live)

@@ -37,7 +37,7 @@ func (s repairServer) Entry(request *pb.RepairEntryRequest, stream pb.Repair_Ent
 		return err
 	}
 	var e raft.Log
-	if entries.GetLog(request.Index, &e) != nil { // Raft's entry comes first, because it is never compacted
+	if entries.GetLog(request.Index, &e) != nil { // prefer Raft's entry, because it is never compacted
 		e.Term, e.Data, err = entries.Body(request.Index)
 	}
 	corrupt := errors.Is(err, log.ErrCorrupt)

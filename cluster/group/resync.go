@@ -160,7 +160,7 @@ func (h *Host) empty(id uint64) (bool, error) {
 	return len(taken) == 0, err
 }
 
-// beginDiscard starts to discard the replica only, or the current replica if only is nil.
+// beginDiscard starts to discard the given replica, or the current replica if the argument is nil.
 func (h *Host) beginDiscard(id uint64, only *Group, l *discardState) error {
 	h.mu.Lock()
 	if only != nil && h.groups[id] != only && h.opening[id] != only {

@@ -29,7 +29,7 @@ func (r rejecting) StoreLogs(entries []*raft.Log) error {
 	return r.Entries.StoreLogs(entries)
 }
 
-// rejectOnce makes the node stored in the result fail one append of an entry of that type.
+// rejectOnce makes one append of that entry type fail. The test selects the node through the returned value.
 func (w *world) rejectOnce(kind raft.LogType) *atomic.Pointer[process] {
 	full := new(atomic.Pointer[process])
 	w.wrap = func(id string, e Entries) Entries {
@@ -85,7 +85,7 @@ func TestMembershipChangeThatWasNotStoredHasNoEffect(t *testing.T) {
 	}
 }
 
-// Without the stored entry, the leader of two would take itself for the only voter and commit alone.
+// Without the stored entry, the leader of a two-node group would act as the only voter and commit alone.
 func TestFailedRemovalMakesNoSingleVoter(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -25,7 +25,7 @@ const (
 // request, until replication makes progress. A second transfer would block on that channel while the
 // leader refuses all proposals (raft.go, leadershipTransfer).
 type transfers struct {
-	running atomic.Bool // Raft is working on one
+	running atomic.Bool // a transfer is in progress
 
 	mu       sync.Mutex
 	term     uint64
@@ -35,7 +35,7 @@ type transfers struct {
 
 // timeout describes the transfers to one follower that timed out.
 type timeout struct {
-	index uint64        // the leader's last index when the latest one did
+	index uint64        // the leader's last index at the latest timeout
 	pause time.Duration // before the next attempt; doubles with each timeout
 }
 
@@ -89,7 +89,7 @@ func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 		return errNoTransferTarget // Raft would busy-loop trying to send entries that it cannot read
 	}
 	if g.steppedDown() {
-		return errNoTransferTarget // the transport has handed it over, and Raft may be blocked
+		return errNoTransferTarget // the transport has given up leadership, and Raft may be blocked
 	}
 	term := g.raft.CurrentTerm()
 	for _, onlyCaughtUp := range []bool{true, false} { // prefer a follower that is caught up

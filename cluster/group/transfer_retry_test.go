@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// The transfer to the preferred node times out, and the only other follower is drained, so no detour
-// starts a new term. The transfer is retried once the preferred node has caught up.
+// The transfer to the preferred node times out. The only other follower is drained, so a transfer to it cannot start a
+// new term. The transfer is retried once the preferred node has caught up.
 func TestTimedOutTransferIsRetriedInTheSameTerm(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)

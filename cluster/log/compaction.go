@@ -115,7 +115,7 @@ func (w *compaction) write(ctx context.Context) error {
 	w.out.end = w.pos
 	w.out.lost = w.segs[0].lost // a segment with lost data is always compacted alone
 	w.out.left, w.out.sealed = w.out.lost, !w.out.lost
-	if w.out.sealed { // without a footer, every start marks the groups corrupt that were not dropped since
+	if w.out.sealed { // without a footer, every start detects the loss again
 		record, trailer := w.out.footer(w.out.index, w.pos)
 		w.buf = append(append(w.buf, record...), trailer...)
 		w.pos += int64(len(record) + len(trailer))

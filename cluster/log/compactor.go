@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	// compactDelay is how long after a change liveness is computed. The appended entries are applied by then.
-	// compactRecheck is when it is computed once more if nothing else changes.
+	// compactDelay is the delay from a change to the liveness computation, so that new entries are applied first.
+	// compactRecheck is the delay before one more computation if nothing else changes.
 	compactDelay    = 500 * time.Millisecond
 	compactRecheck  = 10 * time.Second
-	livenessShare   = 50              // computing liveness takes about 1/50 of the time,
-	compactMaxPause = 2 * time.Second // or more, because space must be freed as fast as it is used
+	livenessShare   = 50              // computing liveness takes about 1/50 of the time
+	compactMaxPause = 2 * time.Second // overrides livenessShare: space must be freed as fast as it is used
 
 	// A segment is compacted when its live share is below mostlyDead, unless its live data is still shrinking: soon
 	// there may be nothing to copy. When less than half of the entire log is live, the threshold is somewhatDead and

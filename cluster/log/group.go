@@ -37,7 +37,7 @@ type Group struct {
 	holds    []*Hold
 
 	corruptRecords  []*CorruptRecord // guarded by mu
-	corruptionFound chan struct{}    // one token: corruptRecords has grown
+	corruptionFound chan struct{}    // signals that corruptRecords has grown
 
 	appended atomic.Uint64 // bytes of entries appended since Open
 
@@ -69,7 +69,7 @@ func (b *bounds) apply(k kind, index uint64) {
 	}
 }
 
-// extent says that a segment holds the entries first to last, or what was not compacted of them.
+// extent records that a segment holds the entries in [first, last], except those removed by compaction.
 type extent struct {
 	seg         *segment
 	first, last uint64

@@ -24,11 +24,11 @@ type groupIndex struct {
 type event struct {
 	kind    kind // kindEntry means a run
 	first   uint64
-	last    uint64   // run, span, ingested
+	last    uint64   // last index of a run, a span or the ingested bodies
 	count   uint32   // number of entries present
 	section uint32   // file offset of the offsets or pairs, once the segment is sealed
 	offsets *offsets // only for a run in an unsealed segment
-	pairs   []pair   // span, ingested: ascending; not sealed
+	pairs   []pair   // ascending; only for a span or ingested bodies in an unsealed segment
 }
 
 // pair maps an entry's index to its file offset.

@@ -251,7 +251,7 @@ func (v *view) survivors(segs []*segment, files []File) ([]survivor, error) {
 	}
 	oldest := slices.Concat(own[:min(1, len(own))], bodies[:min(1, len(bodies))]) // filterLive overwrites its input
 	live := append(v.filterLive(own), v.filterLive(bodies)...)
-	// A Hold that starts after this check protects only what is live after it, and all of that was just found live.
+	// A Hold that starts after this check protects only entries that are still live, and those were all just selected.
 	if slices.ContainsFunc(oldest, v.group.isHeld) {
 		return nil, errPinned
 	}

@@ -127,7 +127,7 @@ type Log struct {
 	offers      chan offer    // from the preallocator: the next segment
 	sealing     chan *segment // to the preallocator: segments that the writer has left
 	used        chan used     // to the preallocator: files of removed segments
-	compactWake chan struct{} // one token: there may be something to compact
+	compactWake chan struct{} // signals that there may be something to compact
 	running     atomic.Bool
 	warned      atomic.Int64 // time of the last warning about file descriptors
 

@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/cluster/log/stall"
 )
 
-// activity shows the disk operations that callers wait for. Compaction and scrubbing are not
-// part of it, because they may be slow without delaying a caller.
+// activity tracks the disk operations that callers wait for. It excludes compaction and scrubbing, which can be slow
+// without delaying a caller.
 type activity struct {
 	writer, preallocator watchdog.Pulse
 	awaitsSegment        atomic.Bool // the writer waits for the preallocator

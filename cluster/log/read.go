@@ -93,7 +93,7 @@ func (l *Log) read(p location, inOrder bool) (raft.Log, error) {
 		q.index = next.index
 		e, err := p.seg.entry(nil, buf[at:], int64(next.offset), q, limit)
 		if err != nil {
-			break // not all in the window, or corrupt: found when it is asked for
+			break // extends past the window or is corrupt; a later read handles it
 		}
 		logs = append(logs, &e)
 	}
@@ -101,7 +101,7 @@ func (l *Log) read(p location, inOrder bool) (raft.Log, error) {
 	return first, nil
 }
 
-// readWritten reads b at off, where something was written once: what the disk cannot give back is corrupt.
+// readWritten reads previously written data at off into b. Data that the disk cannot return counts as corrupt.
 func readWritten(f File, b []byte, off int64) error {
 	err := readFull(f, b, off)
 	if unreadable(err) || errors.Is(err, io.ErrUnexpectedEOF) {

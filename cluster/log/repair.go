@@ -125,9 +125,9 @@ func (r *CorruptRecord) overwrite(patches ...patch) error {
 	return nil
 }
 
-// Reconstruct returns the entry with the one bit inverted that explains its checksum, or ErrCorruptRecord if there is
-// no such bit. Wider corruption of 1 MiB has such an explanation once in 512 times. The result is therefore not
-// stored, and its message bodies must not be served.
+// Reconstruct returns the entry with the single bit flip that makes its checksum match, or ErrCorruptRecord if there is
+// none. In a 1 MiB entry, wider corruption gives a false match 1 time in 512. The result is therefore not stored, and
+// its message bodies must not be served.
 func (r *CorruptRecord) Reconstruct() (raft.Log, error) {
 	files := r.at.group.log.files
 	f, err := files.acquire(r.at.seg)

@@ -49,7 +49,7 @@ type segment struct {
 	recycled  bool // its file held another segment, so its blocks were written before
 
 	lost bool // has corruption that cannot be attributed to a group; compaction preserves this
-	left bool // corrupt or not to be read everywhere: it is neither written to nor sealed any more
+	left bool // corrupt or partly unreadable, so it is never written to or sealed
 
 	mu        sync.RWMutex
 	index     index

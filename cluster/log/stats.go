@@ -64,7 +64,7 @@ func (l *Log) Stats() Stats {
 type Usage struct {
 	Segments  int   // number of files
 	Bytes     int64 // total size of the files
-	LiveBytes int64 // what is still needed of them, as estimated last; what was not measured counts as needed
+	LiveBytes int64 // latest estimate of the live bytes; unmeasured data counts as live
 }
 
 // Usage returns the log's disk usage.
@@ -85,7 +85,7 @@ func (l *Log) Usage() Usage {
 	return u
 }
 
-// GroupBytes is what the log has on disk of each group; what is dead and not compacted yet is among it.
+// GroupBytes returns each group's size on disk, including dead data that is not compacted yet.
 func (l *Log) GroupBytes() map[uint64]int64 {
 	l.mu.Lock()
 	segments := slices.Clone(l.segments)

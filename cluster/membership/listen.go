@@ -114,8 +114,8 @@ func (c *boundConn) Close() error {
 	return c.Conn.Close()
 }
 
-// bindAddr reads BindAddr. memberlist takes a host that is not an IP address for
-// "all interfaces", so names are resolved here.
+// bindAddr parses BindAddr. It resolves host names, because memberlist treats anything but an IP address as "all
+// interfaces".
 func (m *Membership) bindAddr(ctx context.Context) (netip.Addr, int, error) {
 	host, portText, err := net.SplitHostPort(m.cfg.BindAddr)
 	if err != nil {

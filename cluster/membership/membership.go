@@ -145,8 +145,8 @@ func (m *Membership) announcements(ctx context.Context, list *memberlist.Memberl
 	}
 }
 
-// SkipFarewell makes Run end without announcing it. A process that shares its name and epoch with
-// another one must not announce that one's departure.
+// SkipFarewell makes Run end without a leave notice. If another process has the same name and epoch, the notice would
+// wrongly apply to that process.
 func (m *Membership) SkipFarewell() { m.silent.Store(true) }
 
 // leave sends a leave notice to every live member and then leaves the gossip cluster.

@@ -33,7 +33,7 @@ func (m *Membership) Responds(ctx context.Context, id string) bool {
 		defer ping.Stop()
 	}
 	answered := false
-	for range pingAttempts { // all of them: a stopping member responds until it has sent its leave notice
+	for range pingAttempts { // send every ping: a stopping member responds until it has sent its leave notice
 		select {
 		case ok := <-answers:
 			answered = answered || ok

@@ -16,9 +16,8 @@ import (
 
 const leaderPollInterval = 100 * time.Millisecond
 
-// Apply carries out a definition and returns when its outcome is visible on every node
-// (AwaitVisible). A refusal is topology's; ErrUnavailable (ErrNoQuorum among them) leaves
-// open whether it was or will be applied.
+// Apply executes a topology command and returns when its outcome is visible on every node (AwaitVisible). A rejected
+// command returns a broker/topology error. After ErrUnavailable or ErrNoQuorum, the command may or may not take effect.
 func (m *Meta) Apply(ctx context.Context, c topology.Command) (topology.Result, error) {
 	result, index, err := m.Propose(ctx, c)
 	return result, cmp.Or(m.AwaitVisible(ctx, index), err)

@@ -40,7 +40,7 @@ type simCluster struct {
 	cut      map[[2]string]bool
 	clusters map[string]bool // every cluster id that any node ever wrote
 	latency  time.Duration   // maximum delay of each direction of a call, and of a bootstrap state write
-	lazy     atomic.Bool     // see obey
+	lazy     atomic.Bool     // pauses simulateMoves
 	unaware  atomic.Bool     // gossip reports every node as alive
 }
 

@@ -77,7 +77,7 @@ type Config struct {
 	Definitions []topology.Command
 	Users       []auth.User
 	Permissions []auth.Permission
-	// Began, if set, is called when this node has formed a cluster with them.
+	// Began, if set, is called when this node has formed a cluster with those initial definitions.
 	Began func()
 
 	Limits     topology.Limits  // limits for definitions created through this node; the same on all nodes

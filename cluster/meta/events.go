@@ -18,8 +18,8 @@ type eventSource struct {
 	recorder  events.Recorder
 }
 
-// begin is called before a command is applied to s, and the function that it returns afterward. It only reads s.
-// It returns nil if the command causes no events on this node.
+// begin is called before a command is applied to s, and only reads s. Call the returned function after applying the
+// command. It is nil if the command causes no events on this node.
 func (e *eventSource) begin(s *state, b *pb.MetaBatch, c *pb.MetaCommand) (end func(outcome)) {
 	if e == nil || e.to == nil || b.GetOrigin() != e.proposals.origin || b.GetEpoch() != e.proposals.epoch || !e.to.Wanted() {
 		return nil
@@ -41,7 +41,7 @@ func (e *eventSource) flush() {
 	}
 }
 
-// prepare reads what a command is about to replace, and returns the function that records its events.
+// prepare reads the state that a command will replace, and returns the function that records its events.
 func (e *eventSource) prepare(s *state, c *pb.MetaCommand) (applied func()) {
 	r := &e.recorder
 	switch body := c.GetBody().(type) {
@@ -117,7 +117,7 @@ func (e *eventSource) prepareRevocation(s *state, deleted func(permissionKey) bo
 	}
 }
 
-// eventNodes is events.Cluster.
+// eventNodes implements events.Cluster.
 type eventNodes struct{ s *state }
 
 func (n eventNodes) Nodes() []string { return n.names(slices.Sorted(maps.Keys(n.s.nodes))...) }

@@ -26,7 +26,7 @@ type fsm struct {
 	restored  func(applied sessions)                    // called after a snapshot has skipped entries
 	reached   func(level uint64) error                  // called with the cluster level, which may be unchanged
 	refused   func(error)                               // called when applying halts; must not block
-	self      mqttstate.Process                         // only its evictions are reported
+	self      mqttstate.Process                         // only evictions from this process are reported
 	events    *eventSource
 	progress  progress
 	changed   atomic.Uint64 // index of the last applied command entry

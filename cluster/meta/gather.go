@@ -13,7 +13,7 @@ import (
 const (
 	// gatherWindow is how long after a commit the next entry may wait for more commands.
 	gatherWindow = 5 * time.Millisecond
-	// gatherClients is the number of concurrent commands from which waiting pays.
+	// gatherClients is the minimum number of concurrent commands that makes waiting worthwhile.
 	gatherClients = 4
 )
 
@@ -35,7 +35,8 @@ func forecastAfter(committed []appendRequest, queued int) forecast {
 	return forecast{commands, time.Now().Add(gatherWindow)}
 }
 
-// gather collects the requests of one entry: first, those that are queued, and those that arrive as expected.
+// gather collects the requests for one entry: the given one, any queued ones, and the forecast ones that arrive in
+// time.
 func (a *appender) gather(first appendRequest, expected forecast) (reqs []appendRequest) {
 	commands, size := 0, 0
 	batches := make(map[string]int) // by origin

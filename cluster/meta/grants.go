@@ -20,7 +20,7 @@ type grants struct {
 	term   uint64
 	since  time.Time            // leases of earlier terms were requested before this time
 	latest map[string]time.Time // the latest request of each node
-	seen   map[string]time.Time // the same, including the requests whose leases have expired
+	seen   map[string]time.Time // like latest, but includes requests whose leases have expired
 }
 
 // begin notes that this node leads in term. The caller holds mu.
@@ -31,8 +31,8 @@ func (g *grants) begin(term uint64) {
 	}
 }
 
-// record notes a node's lease request. It must precede the reading of the commit index: a
-// request that remaining does not see then gets an index that is at least as new.
+// record notes a node's lease request. Call it before reading the commit index, so that a request missed by
+// grants.remaining gets an index that is at least as new.
 func (g *grants) record(term uint64, id string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -96,8 +96,8 @@ func (m *Meta) watchElections(ctx context.Context, r *raft.Raft) {
 	}
 }
 
-// grantedLeases reports, at the leader, how long leases that lack the index can last. The
-// leadership need not be verified: every later leader has a committed index, too.
+// grantedLeases runs on the leader, and reports how long leases granted before a committed index can last. It need not
+// verify leadership, because every later leader also has that index.
 func (m *Meta) grantedLeases(index uint64) (*pb.MetaLeasesResponse, error) {
 	r, term, err := m.leaderTerm()
 	if err != nil {
@@ -109,7 +109,7 @@ func (m *Meta) grantedLeases(index uint64) (*pb.MetaLeasesResponse, error) {
 	return m.grants.remaining(term), nil
 }
 
-// leaseExpiries tells by when the leases that lack an index have expired.
+// leaseExpiries holds the expiry times of the leases granted before an index was committed.
 type leaseExpiries struct {
 	received time.Time
 	leases   *pb.MetaLeasesResponse
@@ -119,7 +119,7 @@ func (e leaseExpiries) of(id string) time.Time {
 	return e.received.Add(time.Duration(max(e.leases.GetInheritedNanos(), e.leases.GetGrantedNanos()[id])))
 }
 
-// leaseExpiries asks the meta leader about the leases that lack a committed index.
+// leaseExpiries asks the meta leader when the leases granted before a committed index expire.
 func (m *Meta) leaseExpiries(ctx context.Context, index uint64) (leaseExpiries, error) {
 	leases, err := m.requestLeases(ctx, index)
 	return leaseExpiries{time.Now(), leases}, err

@@ -18,7 +18,7 @@ func threeNodes(c *simCluster) {
 	time.Sleep(5 * time.Second)
 }
 
-// cutOff is isolate that leaves the other links alone, so the majority commits without delay.
+// cutOff is like isolate, but leaves the other links alone, so the majority commits without delay.
 func (c *simCluster) cutOff(n *simNode) {
 	for _, other := range c.list() {
 		if other == n {
@@ -47,8 +47,8 @@ func useLease(t *testing.T, n *simNode) (stop func()) {
 	return func() { cancel(); user.Wait() }
 }
 
-// The safety property: under random partitions, and whatever gossip believes, no node has a
-// lease without a change that Apply has acknowledged.
+// Every node that holds a lease has all the changes that Apply has acknowledged, despite random partitions and wrong
+// gossip.
 func TestNoLeaseLacksAnAcknowledgedChange(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

@@ -45,8 +45,8 @@ func (m *Meta) Leave(ctx context.Context) error {
 		well = time.Now()
 		// A leader does not remove itself. A node in maintenance mode soon transfers its leadership.
 		if leader := m.Leader(); held == 0 && leader != "" && leader != m.cfg.Self.ID {
-			// The vote goes first. A forgotten node cannot rejoin, so if it crashed as one of two voters,
-			// the other would never have a majority again.
+			// Demote this node first. A forgotten node cannot rejoin, so if it crashed as one of two voters, the other
+			// would never have a majority again.
 			if _, err := m.demoteSelf(ctx); err != nil {
 				return fmt.Errorf("%w: %w", ErrUnavailable, err)
 			}

@@ -112,7 +112,7 @@ func crashWhileLeaving(t *testing.T, c *simCluster, point int, both bool) {
 	}
 }
 
-// Otherwise the leaver could have its vote back by the time that it is forgotten.
+// A leaving node must not be promoted, or it could be a voter again when it is forgotten.
 func TestADrainedNodeDoesNotBecomeTheSecondVoter(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		leaver, survivor, _ := twoNodes(t, c)

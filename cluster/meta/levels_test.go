@@ -206,7 +206,7 @@ func TestClusterFormsFromMixedVersions(t *testing.T) {
 	})
 }
 
-// The first definitions and the first clients must never meet the rules of an older level.
+// The first definitions and the first clients must never be subject to the rules of an older level.
 func TestANewClusterRaisesItsLevelBeforeItForms(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		formedAt := make(chan uint64, 3)

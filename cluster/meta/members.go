@@ -109,7 +109,7 @@ func (t *leaderState) remove(id string) *memberChange {
 func (t *leaderState) spare(ctx context.Context, v view, voters, others []string) (string, bool) {
 	applied := t.m.fsm.progress.now()
 	for _, id := range v.nextVoters(voters, others) {
-		// A drained node may be leaving, and as the second voter it would take the majority with it.
+		// A drained node may be leaving. If it were one of two voters, the group would lose its majority.
 		if !v.alive[id] || (len(voters) == 1 && v.node(id).Drained) {
 			continue
 		}

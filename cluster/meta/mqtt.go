@@ -14,7 +14,7 @@ import (
 // expireRounds bounds the Expire commands of one housekeeping round, so that a mass expiry does not delay other work.
 const expireRounds = 8
 
-// errOvertaken refuses an MQTT batch that its origin gave up on before it sent a later one.
+// errOvertaken rejects an abandoned MQTT batch that arrives after a later batch from the same origin.
 var errOvertaken = errors.New("a later MQTT batch of the same node was already applied")
 
 var errRestoreLevel = errors.New("restoring MQTT state requires cluster level 3; upgrade all nodes")

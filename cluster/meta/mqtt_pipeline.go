@@ -50,7 +50,7 @@ type mqttRequest struct {
 	queued     time.Time
 	retry      bool             // it is sent until it is applied; otherwise the session would stay connected forever
 	everywhere bool             // it completes when it is visible on every node
-	abort      *mqttstate.Abort // follows it if its outcome is unknown
+	abort      *mqttstate.Abort // sent next if the request's outcome is unknown
 }
 
 // appliedMQTT holds the requests of one batch that wait to become visible, with their outcomes.

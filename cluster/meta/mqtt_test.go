@@ -198,7 +198,7 @@ func TestMQTTOwnerLearnsOfEvictionsAfterAPartition(t *testing.T) {
 				generation := owner.mqtt(openWithWill(600, 0)).Session.Generation
 				c.isolate(owner)
 				time.Sleep(15 * time.Second)
-				for range 3 { // more log than the last snapshot has bytes, which causes the next one
+				for range 3 { // grow the log beyond the last snapshot's size, to trigger another snapshot
 					other.mqtt(mqttstate.Retain{VHost: "/", Message: mqttstate.Message{Topic: "t", Payload: make([]byte, 1<<16)}})
 				}
 				time.Sleep(3 * time.Second)

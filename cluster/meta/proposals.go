@@ -37,7 +37,7 @@ type proposals struct {
 
 type proposal struct {
 	command *pb.MetaCommand
-	actor   string // the user that its events name
+	actor   string // the user reported in the command's events
 	bytes   int
 	done    chan outcome // buffered; receives one value
 }

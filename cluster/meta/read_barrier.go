@@ -21,7 +21,7 @@ const barrierEvery = 5 * time.Millisecond
 // flight share the next one.
 type barriers struct {
 	wake  chan struct{}
-	index uint64 // in the leader's latest response; owned by run
+	index uint64 // commit index in the leader's latest response; owned by run
 
 	mu   sync.Mutex
 	next *barrier // not started yet; nil if no caller is waiting

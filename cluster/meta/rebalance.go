@@ -9,7 +9,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// GroupLoad is what the caller of SpreadLeaders knows about a group.
+// GroupLoad describes a group's current load, as input to SpreadLeaders.
 type GroupLoad struct {
 	Selected int    // its queues that count toward the balance
 	Leader   string // ServerID of its current leader; "": none
@@ -79,7 +79,7 @@ type leaderPlan struct {
 	view
 	loads     map[uint64]GroupLoad
 	eligible  []string // ServerIDs of the nodes that can lead
-	usualSize int      // replicas of the groups of which every node leads the same number
+	usualSize int      // default replica count; every node leads equally many groups of this size
 }
 
 func (p *leaderPlan) spread() map[uint64]string {
@@ -135,9 +135,9 @@ func (p *leaderPlan) leadership(g GroupInfo) (placement.Leadership, bool) {
 	return l, true
 }
 
-// pin marks groups with selected queues as chosen if automatic balancing (leaderState.even) would move them
-// again. That happens when it counts other queues: it knows no patterns, and ignores groups of an unusual size
-// and those of unavailable nodes.
+// pin marks groups with selected queues as Chosen if automatic balancing (leaderState.even) would move them again. The
+// two can disagree, because automatic balancing ignores name patterns, groups of a non-default size, and the groups of
+// unavailable nodes.
 func (p *leaderPlan) pin() {
 	var (
 		infos  []*GroupInfo
@@ -160,7 +160,7 @@ func (p *leaderPlan) pin() {
 				infos[i].Chosen, groups[i].Chosen = true, true
 			}
 		}
-		if !groups[a].Chosen && !groups[b].Chosen { // harmless, but it decides which exchange comes next
+		if !groups[a].Chosen && !groups[b].Chosen { // this swap is harmless, but affects which swap comes next
 			groups[a].Preferred, groups[b].Preferred = groups[b].Preferred, groups[a].Preferred
 		}
 	}

@@ -118,8 +118,8 @@ func (m *Meta) planRecovery(ctx context.Context, g GroupInfo) (Remains, error) {
 	return m.considerClosed(ctx, r, most, closed)
 }
 
-// considerClosed adds the corrupt replicas on the given nodes to a plan. One of them becomes the recovery source if
-// the readable part of its log is longer than most.
+// considerClosed adds the corrupt replicas on the given nodes to a plan. One of them becomes the recovery source if the
+// readable part of its log is the longest so far.
 func (m *Meta) considerClosed(ctx context.Context, r Remains, most peer.Replica, nodes []string) (Remains, error) {
 	if m.cfg.ClosedReplica == nil {
 		return r, nil

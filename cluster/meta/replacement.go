@@ -12,8 +12,8 @@ func (m *Meta) Replaced(id string) bool {
 	return slices.Contains(m.Forgotten(), id) || superseded(m.Nodes(), id)
 }
 
-// AwaitsVote reports whether the meta group is still short of the vote that this node is to
-// provide, or still counts the server that this node has replaced.
+// AwaitsVote reports whether the meta group still needs this node to become a voter, or still counts the server that
+// this node has replaced.
 func (m *Meta) AwaitsVote() bool {
 	s, intact := m.Status(), 0
 	for _, id := range s.Voters {

@@ -8,8 +8,8 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// reinstate registers again the processes that were given up and have returned, which clears Node.Ended.
-// New queue leaders do not wait for a process with that mark, so the mark must not outlast the outage.
+// reinstate re-registers processes that were declared dead and have returned, which clears Node.Ended. New queue
+// leaders do not wait for a process with that mark, so the mark must not outlast the outage.
 func (t *leaderState) reinstate(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {

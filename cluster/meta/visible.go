@@ -16,7 +16,7 @@ type visibility struct {
 	timeout    time.Duration
 	conns      Conns
 	queries    chan appliedQuery
-	everywhere progress // no lease lacks this index
+	everywhere progress // every lease holder has applied this index
 
 	mu    sync.Mutex
 	nodes map[process]*remote
@@ -40,7 +40,7 @@ type remote struct {
 	applied  uint64
 	want     uint64
 	inFlight bool
-	silent   bool          // did not answer in time: only its lease is waited for until it does
+	silent   bool          // timed out; until it responds, callers wait only for its lease to expire
 	changed  chan struct{} // closed and replaced when a query completes
 }
 
@@ -48,9 +48,9 @@ func newVisibility(conns Conns, timeout time.Duration) *visibility {
 	return &visibility{timeout: timeout, conns: conns, queries: make(chan appliedQuery), nodes: make(map[process]*remote)}
 }
 
-// AwaitVisible returns when every other registered node has applied a committed index or holds
-// no lease that lacks it. That takes VisibleTimeout at most, after which all such leases have
-// expired (see Lease). It fails with ErrUnavailable if ctx ends first.
+// AwaitVisible returns when every other registered node has either applied a committed index or lost any lease that
+// predates it. That takes at most VisibleTimeout, by which time all such leases have expired (see Lease). It fails with
+// ErrUnavailable if ctx ends first.
 func (m *Meta) AwaitVisible(ctx context.Context, index uint64) error {
 	v := m.visibility
 	if index <= v.everywhere.now() {

@@ -21,7 +21,7 @@ const (
 	// workerFenceWait is how long the next owner of a worker waits for an unreachable one. By then that node has
 	// either seen the new assignment or failed to renew its lease for FenceAfter. The rest is its time to stop.
 	workerFenceWait = leaseBound + workerstate.FenceAfter + 3*time.Second
-	// workerStopWait is that time for a reachable node, whose worker may be cleaning up on a remote broker.
+	// workerStopWait is how long the next owner waits for a reachable one, which may be cleaning up on a remote broker.
 	workerStopWait = 30 * time.Second
 	// workerBalanceAfter is how long the set of eligible nodes must be unchanged before workers move for balance,
 	// so that a rolling restart does not move them more often than necessary.

@@ -89,8 +89,8 @@ func (a *admission) accepted(serverID string) accepted {
 	return accepted{epoch: h.epoch, process: h.process, connected: len(h.conns) > 0}
 }
 
-// bind gives the connection to its caller, unless the name is someone else's. If the caller replaces
-// another process, bind closes that process's connections and reports true.
+// bind assigns the connection to its caller, unless another node holds the name. If the caller replaces another
+// process, bind closes that process's connections and reports true.
 func (a *admission) bind(in *inbound, caller Caller, process string) (replaced bool, err error) {
 	var stale []*inbound
 	defer func() { // after the unlock

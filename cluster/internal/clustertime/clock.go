@@ -98,9 +98,9 @@ func (c *Clock) SetMembers(n int) {
 	c.adjust()
 }
 
-// Decide makes the clock ready although no peer knows the cluster time and no majority agrees. It picks the earliest
-// clock that is not before lastStored, the newest time in this node's data: a clock before that is provably wrong, and of
-// the others the earliest expires the least. Without readings from a majority, the node keeps its own wall clock and
+// Decide makes the clock ready when no peer knows the cluster time and no majority agrees. It ignores clocks before
+// lastStored, the newest time in this node's data, because they are provably wrong. It picks the earliest remaining
+// clock, which expires the fewest messages. Without readings from a majority, the node keeps its own wall clock and
 // synchronizes later.
 func (c *Clock) Decide(lastStored time.Time) {
 	c.mu.Lock()

@@ -14,8 +14,8 @@ type survey struct {
 	olderPeers int     // connected, but running a release that does not report its clock
 }
 
-// medians returns the known clocks that could be the median of all members' clocks. That is one clock if all of an odd
-// number are known, and none if fewer than a majority are.
+// medians returns the known clocks that could be the median of all members' clocks. It returns exactly one if the
+// cluster size is odd and all clocks are known, and none if fewer than a majority are known.
 func (v survey) medians() []int64 {
 	if len(v.bases) < v.majority {
 		return nil

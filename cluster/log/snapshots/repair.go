@@ -48,7 +48,7 @@ type repairer struct {
 	logger *slog.Logger
 }
 
-// repair corrects the snapshot in dir if one bit explains its corruption. The caller must verify it again.
+// repair corrects the snapshot in dir if a single bit is flipped. The caller must verify it again.
 func (r *repairer) repair(dir string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -80,7 +80,7 @@ func parseMeta(b []byte, id string) (m storedMeta, ok bool) {
 	return m, err == nil && bytes.Equal(append(encoded, '\n'), b)
 }
 
-// findFlippedBit returns the file "" unless exactly one bit explains why the snapshot in dir is inconsistent.
+// findFlippedBit locates a single flipped bit in the snapshot in dir. If there is none, the file name is empty.
 func findFlippedBit(dir string) (file string, bit int64, err error) {
 	b, err := os.ReadFile(filepath.Join(dir, metaName))
 	if err != nil || len(b) > metaBytesMax {

@@ -23,9 +23,9 @@ type VoteBuffer struct {
 	terms map[uint64][]byte // by group
 }
 
-// Writes returns what a store must write, in one transaction, when a group sets a key: nothing for the
-// term of a vote, the term and the candidate for its candidate, and the pair itself for any other key.
-// The result shares no memory with the arguments.
+// Writes returns the pairs to write in one transaction when a group sets a key. Setting a vote's term writes nothing.
+// Setting its candidate writes both the term and the candidate. Any other key is written as is. The result shares no
+// memory with the arguments.
 func (b *VoteBuffer) Writes(group uint64, key, value []byte) []Pair {
 	pair := Pair{append([]byte{}, key...), append([]byte{}, value...)}
 	b.mu.Lock()
