@@ -22,7 +22,7 @@ type Channel struct {
 	err       error
 	reply     chan<- reply // nil unless a call waits
 	consumers map[string]*Consumer
-	lastTag   int // of generated consumer tags
+	lastTag   int // counter for generated consumer tags
 	confirms  confirms
 }
 
@@ -98,7 +98,7 @@ func (ch *Channel) call(ctx context.Context, request wire.Method) (r reply, err 
 	return r, nil
 }
 
-// roundTrip needs the token in calling.
+// roundTrip sends a request and waits for its reply. The caller must hold the token of ch.calling.
 func (ch *Channel) roundTrip(ctx context.Context, request wire.Method) (reply, error) {
 	replies := make(chan reply, 1)
 	ch.mu.Lock()

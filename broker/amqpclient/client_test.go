@@ -303,7 +303,7 @@ func TestAnAbandonedCallClosesItsChannel(t *testing.T) {
 	})
 }
 
-func TestCloseReportsARefusalThatCrossedIt(t *testing.T) {
+func TestCloseReportsASimultaneousServerError(t *testing.T) {
 	for name, closeIt := range map[string]func(*Channel) error{
 		"channel":    func(ch *Channel) error { return ch.Close(context.Background()) },
 		"connection": func(ch *Channel) error { return ch.Conn().Close() },

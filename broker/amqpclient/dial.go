@@ -101,7 +101,7 @@ func dial(ctx context.Context, u URI, cfg Config) (*Conn, error) {
 	return c, nil
 }
 
-// openTransport returns the socket, and the socket again or TLS on top of it.
+// openTransport returns the raw socket and the stream to use, which is the socket itself or a TLS connection on it.
 func openTransport(ctx context.Context, u URI, cfg Config) (socket, stream net.Conn, err error) {
 	if u.Local() {
 		if cfg.Local == nil {

@@ -30,8 +30,8 @@ const (
 type link struct {
 	// Constant after the handshake.
 	socket, stream net.Conn
-	frameMax       int // of outgoing frames
-	messageSizeMax int // of incoming messages
+	frameMax       int // size limit for outgoing frames
+	messageSizeMax int // size limit for incoming messages
 	readTimeout    time.Duration
 	remoteHandle   uint32
 	hasStreams     bool
@@ -50,7 +50,7 @@ type link struct {
 	out     []byte // frames for the writer
 	writing bool
 
-	nextOutgoing, nextIncoming, remoteWindow uint32 // of the session
+	nextOutgoing, nextIncoming, remoteWindow uint32 // session flow control state
 	deliveryCount, credit                    uint32
 	backlog                                  int // bytes that were received and not yet taken
 	detaching, detached                      bool
@@ -61,7 +61,7 @@ type linkSource struct{ l *link }
 
 func (s linkSource) Read(p []byte) (int, error) {
 	if s.l.readTimeout > 0 {
-		// If this fails, the socket is closed, and Read says by which side.
+		// This fails only on a closed socket, and Read then reports which side closed it.
 		_ = s.l.stream.SetReadDeadline(time.Now().Add(s.l.readTimeout))
 	}
 	return s.l.stream.Read(p)

@@ -23,7 +23,7 @@ type Receiver struct {
 	*link
 	prefetch   uint32
 	noAck      bool
-	properties wire10.Map // of the server's attach
+	properties wire10.Map // from the server's attach frame
 
 	// Guarded by mu.
 	partial   *Transfer // the delivery whose frames are arriving

@@ -30,7 +30,7 @@ type Sender struct {
 	sent              uint64
 	unsettled         map[uint32]uint64 // sequence numbers by delivery ID
 	settlements       []Settlement
-	released, probing []Settlement // wait for the next probe, and for the current one
+	released, probing []Settlement // releases that wait for the next probe and the current probe, respectively
 	probes            int
 	probeAttached     bool // the server has accepted the current probe
 	blocked           bool

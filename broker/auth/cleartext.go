@@ -19,7 +19,7 @@ func IsLoopbackHost(host string) bool {
 func IsCleartext(u *url.URL) bool { return u.Scheme == "http" && !IsLoopbackHost(u.Hostname()) }
 
 const (
-	cleartextInterval = time.Hour // between two warnings about one host
+	cleartextInterval = time.Hour // minimum time between warnings about one host
 	cleartextHostsMax = 64
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// redirector answers without a network: it redirects to the parameter "to", if there is one.
+// redirector is an in-memory transport that redirects to the URL in the parameter "to", if there is one.
 type redirector struct{}
 
 func (redirector) RoundTrip(r *http.Request) (*http.Response, error) {

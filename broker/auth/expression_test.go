@@ -32,7 +32,7 @@ func TestTopicVariablesMatchOnlyThemselves(t *testing.T) {
 	}
 }
 
-// Names that are shown alike must be one source, or Prometheus gets duplicate series.
+// User names that yield the same label must count as one source, or Prometheus gets duplicate series.
 func TestAttemptsAreCountedUnderValidNames(t *testing.T) {
 	a := Attempts{Sources: true}
 	for _, user := range []string{"a\xff", "a\xfe"} {

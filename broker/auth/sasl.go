@@ -21,8 +21,8 @@ func ParsePlain(response []byte) (Credentials, error) {
 	return Credentials{User: string(user), Password: string(password)}, nil
 }
 
-// ParseAMQPlain reads a response of AMQPLAIN: the fields of an AMQP table without
-// its length, among them the strings LOGIN and PASSWORD. Others may be of any type.
+// ParseAMQPlain parses an AMQPLAIN response, which is an AMQP table without the length prefix. The fields LOGIN and
+// PASSWORD must be strings. Other fields may have any type.
 func ParseAMQPlain(response []byte) (Credentials, error) {
 	table := append(binary.BigEndian.AppendUint32(nil, uint32(len(response))), response...)
 	fields, err := wire.SplitTable(table)

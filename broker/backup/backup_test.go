@@ -146,7 +146,7 @@ func TestMessagesSpanBlocks(t *testing.T) {
 	checkDecodes(t, bytes.NewReader(encode(t, sampleHeader(), records, false)), records)
 }
 
-// refusal verifies a file that must be invalid.
+// refusal verifies an invalid file and returns the error.
 func refusal(t *testing.T, file []byte) *Error {
 	t.Helper()
 	_, err := Verify(bytes.NewReader(file))
@@ -273,7 +273,7 @@ func TestInvalidRecordsAreRefusedByReaderAndWriter(t *testing.T) {
 	}
 }
 
-func TestVerifyRefuses(t *testing.T) {
+func TestVerifyRejectsInvalidBackups(t *testing.T) {
 	h, empty := new(sampleHeader()), &Queue{Name: "q", Kind: KindQueue, NextSeq: 1}
 	for want, file := range map[string][]byte{
 		`not a Warren backup at byte 0: it starts with "{}"`: []byte("{}"),

@@ -119,7 +119,7 @@ func newBlockReader(r io.Reader) (*blockReader, error) {
 	return b, nil
 }
 
-// fill reads all of p. where completes the sentence "the data ends".
+// fill reads exactly len(p) bytes. The argument where describes the position for a truncation error.
 func (b *blockReader) fill(p []byte, where string) error {
 	n, err := io.ReadFull(b.r, p)
 	b.offset += int64(n)

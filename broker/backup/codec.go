@@ -103,7 +103,7 @@ func (c *coder) bytes(v *[]byte) {
 	}
 }
 
-// fixed codes bytes that must have the length of v.
+// fixed encodes or decodes exactly len(v) bytes.
 func (c *coder) fixed(v []byte) {
 	coded := v
 	c.bytes(&coded)
@@ -121,7 +121,7 @@ func (c *coder) text(v *string) {
 	}
 }
 
-// remainder codes a field that extends to the end of the record.
+// remainder encodes or decodes a field that extends to the end of the record.
 func (c *coder) remainder(v *[]byte) {
 	if !c.decoding {
 		c.rest = *v

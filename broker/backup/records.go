@@ -103,7 +103,7 @@ func (q *Queue) String() string {
 	return fmt.Sprintf("%v %q in virtual host %q", q.Kind, q.Name, q.VHost)
 }
 
-// State is the part of its queue that a message is in.
+// State says whether a message is queued, scheduled or dead-lettered.
 type State uint8
 
 // The states of a message.

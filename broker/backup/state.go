@@ -59,7 +59,7 @@ func (p *Checkpoint) code(c *coder) {
 	c.require(p.Kind == workerstate.Shovel || p.Kind == workerstate.Federation)
 }
 
-// countSince2 codes a count that the first format does not have.
+// countSince2 encodes or decodes a count that was added in format version 2.
 func (c *coder) countSince2(n *uint64) {
 	if c.version >= Version2 {
 		number(c, n)

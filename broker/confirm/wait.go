@@ -12,7 +12,7 @@ type Wait struct {
 	First func()                    // called on the publisher's goroutine before it blocks; may be nil
 	since atomic.Pointer[time.Time] // nil while not blocked
 
-	// Of the waits that have ended since the last Take.
+	// Totals for the waits that have ended since the last Take.
 	waits, nanoseconds atomic.Int64
 }
 

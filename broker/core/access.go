@@ -42,7 +42,7 @@ func CheckBinding(id *auth.Identity, view func(func(*topology.Topology)), b *top
 		return err
 	}
 	if b.Source == "" || (b.ToExchange && b.Destination == "") {
-		return nil // the definitions reject the default exchange with their own text
+		return nil // package topology rejects the default exchange with its own error
 	}
 	source := auth.Resource{VHost: b.VHost, Name: b.Source, Exchange: true}
 	if err := id.CheckAccess(auth.Read, source); err != nil {

@@ -19,13 +19,13 @@ func (k Kind) Blameless() bool {
 	return false
 }
 
-// Blameless reports whether an error of this package or of its dependencies says nothing about the client's
-// unacknowledged messages.
+// Blameless reports whether an error of this package or its dependencies is not the client's fault, so the resulting
+// requeues do not count as failed deliveries.
 func Blameless(err error) bool {
 	e := Classify(err)
 	return e.Kind.Blameless() || e.commitFailed || errors.Is(err, ErrAckTimeout) || errors.Is(err, leader.ErrFilterWithGroups)
 }
 
-// IsMover reports whether the client is a shovel, a federation link or a migration. It does not process messages, so
-// its end is never a failed delivery.
+// IsMover reports whether the client is a shovel, a federation link or a migration. Such a client does not process
+// messages, so its disconnect never counts as a failed delivery.
 func (c *Client) IsMover() bool { return c.mover }

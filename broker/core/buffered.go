@@ -6,7 +6,8 @@ type bufferUse struct {
 	reported int64 // the part that Broker.buffered includes
 }
 
-// bufferStep is how far the two may differ, so that small messages do not touch the shared counter.
+// bufferStep is how far a client's usage may differ from the reported value, so that small messages do not touch the
+// shared counter.
 const bufferStep = 64 << 10
 
 // Reserve counts bytes that are buffered for the client, such as a part of a message. It fails at the client's
@@ -29,7 +30,7 @@ func (c *Client) Unreserve(bytes uint64) {
 	c.reportBuffered()
 }
 
-// reportBuffered passes on a large change and returns the node's total. It returns 0 for a small change.
+// reportBuffered adds a large change to the node's total and returns that total. It returns 0 for a small change.
 func (c *Client) reportBuffered() (total int64) {
 	change := int64(c.buffer.bytes) - c.buffer.reported
 	if -bufferStep < change && change < bufferStep {

@@ -58,14 +58,14 @@ type Client struct {
 	// Used only by the client's goroutine.
 	identity      *auth.Identity
 	expiry        *time.Timer // nil if the identity does not expire
-	release       func()      // from Admission
-	counted       bool        // in Broker.open
-	mover         bool        // see mover.go
+	release       func()      // frees the connection's slot in Admission
+	counted       bool        // included in Broker.open
+	mover         bool        // the client is a shovel, a federation link or a migration
 	ownsQueues    bool        // has declared an exclusive queue
 	receivedAt    time.Time   // when data last arrived; the client sent the current request before that
 	leaseTimedOut time.Time   // when a publish last gave up waiting for the lease
-	tallied       []*Session  // have counts that Flush adds up
-	settling      []*Consumer // have gathered settlements
+	tallied       []*Session  // sessions with counts that await Flush
+	settling      []*Consumer // consumers with buffered settlements
 	buffer        bufferUse
 	quotas        clientQuotas
 

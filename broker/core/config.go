@@ -50,27 +50,27 @@ type Config struct {
 	// ClusterID is part of a stream's identity in Subscriber.Origin. nil: origins are not reported.
 	ClusterID func() string
 
-	Node string // this node's name in error texts and in the header x-routed-by: "warren"
+	Node string // this node's name in error texts and in the header x-routed-by; default "warren"
 
 	Interceptors message.Interceptors
 
 	LoginPenalty   time.Duration // delay before closing after a failed login; default 3 s
 	WriteTimeout   time.Duration // for a write to a client that is not reading; default 30 s
 	CallTimeout    time.Duration // per call to Definitions or Queues; default 5 s
-	PublishTimeout time.Duration // until a publish that waits for the Lease fails: 30 s; negative: never
-	// ConsumerTimeout is how long a delivery may stay unacknowledged, unless the consumer or its queue sets
-	// a timeout: 30 min; negative: forever.
+	PublishTimeout time.Duration // how long a publish may wait for the Lease; default 30 s; negative: no limit
+	// ConsumerTimeout is how long a delivery may stay unacknowledged, unless the consumer or its queue sets a timeout.
+	// The default is 30 min, and a negative value disables it.
 	ConsumerTimeout time.Duration
 
-	MaxConnections   int    // 50,000
+	MaxConnections   int    // default 50,000
 	MaxChannels      int    // across all connections; 0: no limit
 	MaxConsumers     int    // per session; 0: no limit
 	MaxMessageBytes  uint64 // body size limit; default 16 MiB
 	MaxPropertyBytes int    // encoded properties must fit one AMQP frame; default 131,052
-	// AssemblyBytes limits the partial messages and open transactions of one connection: 4 * MaxMessageBytes.
+	// AssemblyBytes limits the partial messages and open transactions of one connection (default 4 * MaxMessageBytes).
 	AssemblyBytes uint64
-	// AssemblyTotal limits them for all connections together: 1 GiB. Above it, a connection that has more than its
-	// share cannot buffer more.
+	// AssemblyTotal is the same limit for all connections together (default 1 GiB). Above it, a connection that has
+	// more than its share cannot buffer more.
 	AssemblyTotal uint64
 	// DeliveryWindow is the byte credit per consumer (default 1 MiB). DeliveryBudget is the total credit per connection
 	// (default 16 MiB). Consumers beyond the budget get a small window.

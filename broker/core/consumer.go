@@ -31,7 +31,7 @@ type Sink interface {
 type Consumer struct {
 	*Subscriber
 	sink           Sink
-	requeueOverdue func() bool // see WatchTimeout
+	requeueOverdue func() bool // the callback set by WatchTimeout
 
 	// Used only by the client's goroutine.
 	outcome  leader.Answer
@@ -53,7 +53,7 @@ type Consumer struct {
 	timing  bool
 
 	credit      int                          // with ExplicitCredit: how many more deliveries the sink may get
-	annotations map[uint64]queue.Annotations // by tag; see keepAnnotations
+	annotations map[uint64]queue.Annotations // annotations of unacknowledged deliveries, by tag
 
 	annotationBytes int // see limitAnnotations; only for the client's goroutine
 }
@@ -96,7 +96,7 @@ func (k *Consumer) Start() {
 	}
 }
 
-// consumerEvents is a Consumer as its subscription sees it.
+// consumerEvents adapts a Consumer to the Deliveries interface.
 type consumerEvents struct{ k *Consumer }
 
 func (e consumerEvents) Deliver(ds []leader.Delivery) {

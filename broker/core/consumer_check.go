@@ -2,7 +2,7 @@ package core
 
 import "context"
 
-// CheckConsume makes those checks of Consume that do not need the queue's leader, and does not subscribe.
+// CheckConsume runs the checks of Consume that do not need the queue's leader. It does not subscribe.
 func (s *Session) CheckConsume(ctx context.Context, name string, o ConsumeOptions) error {
 	if err := s.CheckConsumerCount(len(s.consumers)); err != nil {
 		return err

@@ -15,14 +15,15 @@ func (k *Consumer) AddCredit(n int) {
 	k.refill()
 }
 
-// Drain calls done once, behind all deliveries, when the credit is used or the queue has nothing more for the consumer.
-// All credit that is left at that time is taken back and reported as unused.
+// Drain calls done once, after all deliveries, when the credit is used up or the queue has no more messages for the
+// consumer. Any remaining credit is revoked and reported as unused.
 func (k *Consumer) Drain(done func(unused int, ready uint64)) {
 	k.sub.Drain(false, func(ev leader.Drained) {
 		k.notify(func() {
 			k.mu.Lock()
 			k.granted -= ev.Unused
-			// The leader ran out of credit, but has got more since, for example for messages that were discarded here.
+			// The leader ran out of credit but has since received more, for example for messages that this node
+			// discarded.
 			again := ev.Unused == 0 && k.credit > 0 && k.granted > 0
 			unused := max(k.credit, 0)
 			if !again {

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// drain returns the unused credit of a drain that delivers these bodies.
+// drain drains the consumer, expects the given bodies, and returns the unused credit.
 func (f *fixture) drain(k *core.Consumer, bodies ...string) int {
 	f.Helper()
 	result := make(chan int, 1)

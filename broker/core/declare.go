@@ -165,7 +165,7 @@ func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topo
 		if existing != nil {
 			command = topology.ReviseQueue{Queue: *q}
 		}
-		c.ownsQueues = c.ownsQueues || q.Exclusive // first, because a failed command may still take effect
+		c.ownsQueues = c.ownsQueues || q.Exclusive // set beforehand, because a failed command may still take effect
 		result, err := c.apply(ctx, command)
 		// Another client may have created or deleted the queue in the meantime.
 		raced := (errors.Is(err, topology.ErrNotFound) && existing != nil) || (errors.Is(err, topology.ErrPreconditionFailed) && existing == nil)

@@ -12,7 +12,7 @@ type Delivery struct {
 	Consumer *Consumer
 	Tag      uint64 // unique and increasing in the session
 
-	cost int64 // in byte credit
+	cost int64 // byte credit that the delivery uses
 }
 
 // MayBeDuplicate reports whether the message must be flagged as redelivered. That includes a delivery whose lease
@@ -60,7 +60,7 @@ func (w *Written) Add(d *Delivery) {
 	}
 }
 
-// Flush passes on what was recorded.
+// Flush counts the recorded deliveries and returns their byte credit.
 func (w *Written) Flush() {
 	if k := w.consumer; k != nil {
 		k.CountDeliveries(w.delivered, w.redelivered)

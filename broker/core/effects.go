@@ -78,7 +78,8 @@ func (p *publishes) await(ctx context.Context) error {
 // in order, so waiting for that one covers the earlier ones.
 type settlements struct {
 	latest map[queue.ID]Subscription
-	// visible are the queues with requeues or rejections since the last catchUp. Acknowledgements show in no count.
+	// visible lists the queues with requeues or rejections since the last catchUp. Acks change no count that a client
+	// sees.
 	visible map[queue.ID]struct{}
 }
 

@@ -37,7 +37,7 @@ type Error struct {
 	// TxAborted says that a commit certainly had no effect. After any other error from a commit, it may have had.
 	TxAborted bool
 
-	commitFailed bool // with any outcome
+	commitFailed bool // a commit failed, whether or not it took effect
 }
 
 func (e *Error) Error() string {

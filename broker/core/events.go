@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/broker/events"
 )
 
-// Events learns of logins, and of the connections, channels and consumers that operators can list. Any goroutine may
-// call its methods, also while it holds locks. They never block.
+// Events is notified of logins, and of changes to the connections, channels and consumers that operators can list. Its
+// methods never block, and any goroutine may call them, even while holding locks.
 type Events interface {
 	// Wanted reports whether the other methods need to be called.
 	Wanted() bool
@@ -44,7 +44,7 @@ func (c *Client) withProperties() *Info {
 	return &i
 }
 
-// countConsumers notes how many consumers a session has when it stops, for the event of its closing.
+// countConsumers records how many consumers a session has when it stops, for the channel.closed event.
 func (s *Session) countConsumers() {
 	c := s.c
 	c.mu.Lock()

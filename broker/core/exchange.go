@@ -71,7 +71,7 @@ func (s *Session) CheckExchange(ctx context.Context, name string) error {
 	if err := await(ctx); err != nil {
 		return err
 	}
-	if name = topology.CleanName(name); name != "" { // the definitions reject the default exchange with their own text
+	if name = topology.CleanName(name); name != "" { // package topology rejects the default exchange with its own error
 		if err := c.identity.CheckAnyAccess(c.exchangeResource(name)); err != nil {
 			return err
 		}

@@ -31,9 +31,9 @@ var flowReasons = [stats.WaitCauses]string{
 // flow exposes a publisher's backpressure state to other goroutines.
 type flow struct {
 	alarm    atomic.Pointer[string] // the reason, while an alarm blocks the publisher
-	queue    confirm.Wait           // for room in a queue's publish buffer
-	commit   confirm.Wait           // for the messages of a transaction; short waits are normal
-	metadata confirm.Wait           // for the metadata lease
+	queue    confirm.Wait           // waiting for space in a queue's publish buffer
+	commit   confirm.Wait           // waiting for a transaction's messages; short waits are normal
+	metadata confirm.Wait           // waiting for the metadata lease
 	quota    quotaFlow
 	watched  atomic.Bool   // the flow monitor will sample the connection again
 	sampled  atomic.Uint32 // a stats.WaitCause that only sampling can detect
@@ -61,7 +61,7 @@ func (f *flow) cause() stats.WaitCause {
 	return stats.WaitCause(f.sampled.Load())
 }
 
-// reason explains the state "flow". It returns "" for a cause that is not one of that state.
+// reason explains why the connection is in the state "flow". It returns "" if the cause does not lead to that state.
 func (f *flow) reason(cause stats.WaitCause) string {
 	if (cause == stats.WaitRateQuota || cause == stats.WaitStorageQuota) && f.quota.full.Load() == nil {
 		return f.quota.last.Load().Reason
@@ -69,7 +69,7 @@ func (f *flow) reason(cause stats.WaitCause) string {
 	return flowReasons[cause]
 }
 
-// watchFlow precedes everything that can make a publisher wait. It usually costs one atomic load.
+// watchFlow must be called before any operation that can block a publisher. It usually costs one atomic load.
 func (c *Client) watchFlow() {
 	if c.flow.watched.Load() || c.flow.watched.Swap(true) {
 		return
@@ -88,7 +88,7 @@ type flowMonitor struct {
 	wake chan struct{}
 
 	mu     sync.Mutex
-	active []*Client // have published since the last sample
+	active []*Client // clients that have published since the last sample
 
 	// Used only by run.
 	states map[*Client]*flowState

@@ -40,8 +40,8 @@ func (s *Session) Replicas(q *topology.Queue) (leader string, replicas []string)
 	return s.c.cfg.Replicas(q)
 }
 
-// Bindings returns the bindings that differ from like only in their arguments, which must not be changed.
-// It checks no permission.
+// Bindings returns the bindings that equal the given one apart from their arguments. The caller must not change the
+// arguments. No permission is checked.
 func (s *Session) Bindings(ctx context.Context, like topology.Binding) (list []topology.Binding, err error) {
 	if err := s.c.RequireLease(ctx); err != nil {
 		return nil, err

@@ -16,11 +16,11 @@ func (standalone) Await(context.Context, time.Time) error              { return 
 func (standalone) AwaitUnlessOffline(context.Context, time.Time) error { return nil }
 func (standalone) AwaitVisible(context.Context) error                  { return nil }
 
-// backlogTime is how long after a publish timed out the publishes queued behind it fail
-// without waiting. They have spent the timeout in the socket.
+// backlogTime is the period after a publish timeout in which further publishes fail without waiting. They have already
+// waited out the timeout in the socket buffer.
 const backlogTime = 250 * time.Millisecond
 
-// RequireLease precedes an operation whose response depends on up-to-date definitions or permissions.
+// RequireLease waits for the metadata lease. Call it before an operation that needs current definitions or permissions.
 func (c *Client) RequireLease(ctx context.Context) error {
 	return c.awaitLease(ctx, c.cfg.Lease.Await)
 }

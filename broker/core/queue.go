@@ -64,7 +64,8 @@ func (s *Session) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpt
 	ctx, cancel := c.CallContext(ctx)
 	defer cancel()
 	s.catchUp(ctx, q.ID)
-	// As in RabbitMQ, a stream ignores a connection's conditions and reports no messages. Operators rely on those of a Request.
+	// As in RabbitMQ, deleting a stream over a connection ignores if-unused and if-empty and reports 0 messages. A
+	// Request honors the conditions, because operators rely on them.
 	stream := q.Stream() && c.request == nil
 	deleted, err := c.queueAdmin().Delete(c.asActor(ctx), *q, ifUnused && !stream, ifEmpty && !stream, c.Info.ID)
 	switch {

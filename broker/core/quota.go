@@ -21,7 +21,7 @@ const quotaPatience = time.Second
 // clientQuotas is a client's state for the quotas of its user and virtual host. Only its goroutine uses it.
 type clientQuotas struct {
 	quota.Publisher
-	checking   bool             // in Session.Check
+	checking   bool             // true during Session.Check
 	owner      queue.Owner      // identifies the user; 0 until it is needed
 	extensions queue.Extensions // extensions of the last routed message
 }
@@ -33,7 +33,7 @@ type quotaFlow struct {
 	last      atomic.Pointer[quota.Cause] // cause of the latest wait
 }
 
-// throttleCause is the cause of the short waits. There must have been one.
+// throttleCause returns the cause of the latest quota wait. Call it only after there has been a wait.
 func (f *quotaFlow) throttleCause() stats.WaitCause {
 	if f.last.Load().Storage {
 		return stats.WaitStorageQuota

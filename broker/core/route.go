@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Publication is a message on its way in. It escapes to the heap, so a front end keeps one and reuses it.
+// Publication is an incoming message. It escapes to the heap, so a front end keeps one and reuses it.
 type Publication struct {
 	// Message needs Exchange, RoutingKey, Properties and Body. Route sets the priority and the TTL from the
 	// properties. The strings must be immutable, and the byte slices are only borrowed.

@@ -42,7 +42,7 @@ type Session struct {
 	committed     bool // the settlements that follow were applied by a transaction
 	closed        bool
 	waiters       []*Waiter
-	lastConsumers int32 // see countConsumers
+	lastConsumers int32 // consumer count when the session stopped
 
 	// Used by any goroutine.
 	publishes publishes

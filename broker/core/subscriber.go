@@ -22,7 +22,7 @@ type Source struct {
 	Timeout      time.Duration // for an acknowledgement; 0: none
 
 	countsDeliveries bool
-	amqp10           bool // see ConsumeOptions.AMQP10
+	amqp10           bool // the consumer uses AMQP 1.0
 	maxPropertyBytes int
 }
 
@@ -89,10 +89,11 @@ type Subscriber struct {
 	Priority int32
 	Window   int64 // its byte credit
 	Replies  bool  // it is the session's direct reply-to consumer
-	// Browse says that it reads a queue without consuming. Its acknowledgements only return credit, and a message
-	// that it gives back as leader.Unseen does not come again.
+	// Browse means that the subscriber reads the queue without consuming. Its acknowledgements only return credit, and
+	// a message that it settles as leader.Unseen is not delivered to it again.
 	Browse bool
-	// Origin tells a shovel where the consumer starts. It ends a generated tag, and is empty for ordinary clients.
+	// Origin tells a shovel where the consumer starts. It is the suffix of a generated tag, and empty for ordinary
+	// clients.
 	Origin string
 
 	session      *Session
@@ -106,7 +107,7 @@ type Subscriber struct {
 const (
 	// OpenCredit is the message credit of a consumer without a prefetch limit. Byte credit limits it too.
 	OpenCredit = 2048
-	// MaxUnacked is how many deliveries such a consumer may leave unacknowledged.
+	// MaxUnacked limits the unacknowledged deliveries of a consumer without a prefetch limit.
 	MaxUnacked = 1 << 20
 	// minDeliveryWindow is the byte credit of a consumer beyond the connection's budget.
 	minDeliveryWindow = 64 << 10

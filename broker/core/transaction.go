@@ -22,7 +22,7 @@ type Transaction struct {
 	messages    []Publication
 	settlements []Settlement
 	optional    optionalTargets
-	bytes       uint64 // reserved
+	bytes       uint64 // reserved with Client.Reserve
 }
 
 // txMessageBytes is the memory overhead of a buffered message.

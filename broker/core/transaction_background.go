@@ -11,7 +11,7 @@ import (
 // BackgroundCommit is an atomic commit that does not block the client's goroutine.
 type BackgroundCommit struct {
 	s      *Session
-	bytes  uint64 // reserved
+	bytes  uint64 // reserved with Client.Reserve
 	cancel context.CancelFunc
 	done   chan struct{}
 	err    error // set before done is closed

@@ -29,13 +29,13 @@ type Capacity interface {
 type Waiter struct {
 	s     *Session
 	wake  func()
-	quota quota.Publisher // never has a place in line; see checkQuotas
+	quota quota.Publisher // never joins a quota's wait queue; see checkQuotas
 
 	// The waits for the current message. A finished one is not repeated, so that the message cannot starve.
 	lease, capacity, admission *pendingWait
 	latest                     *pendingWait
-	alarm                      bool      // latest is for a resource alarm
-	leaseTimedOut              time.Time // see backlogTime
+	alarm                      bool      // the latest wait is for a resource alarm
+	leaseTimedOut              time.Time // when a publish last gave up waiting for the lease
 	failed                     error     // why the message that was routed last must fail
 }
 
@@ -114,7 +114,7 @@ func (w *Waiter) start(await func(context.Context) error) *pendingWait {
 	return t
 }
 
-// awaitLease replaces Client.awaitPublishLease.
+// awaitLease is the nonblocking form of Client.awaitPublishLease.
 func (w *Waiter) awaitLease(received time.Time, reliable bool) error {
 	c, now := w.s.c, time.Now()
 	switch {
@@ -142,7 +142,7 @@ func (w *Waiter) awaitLease(received time.Time, reliable bool) error {
 	return ErrWouldWait
 }
 
-// admit replaces the waits for alarms and quotas, and that of Publisher.Publish.
+// admit checks alarms, quotas and publish capacity without blocking.
 func (w *Waiter) admit(p *Publication) error {
 	to := p.Route.Queues
 	if len(p.Route.Delayed) > 0 {
@@ -215,8 +215,8 @@ func (w *Waiter) checkCapacity(to []queue.ID, p *Publication) bool {
 	return false
 }
 
-// checkQuotas leaves a place in line to the goroutine. Otherwise a connection that is too busy to route the message
-// again would delay all publishers behind it, and wait forever if it is one of them.
+// checkQuotas lets only the background goroutine join a quota's wait queue. Otherwise a connection that is too busy to
+// route the message again would delay all publishers queued behind it, and deadlock if it is one of them.
 func (w *Waiter) checkQuotas(queues int, p *Publication) bool {
 	if w.admission != nil {
 		return true

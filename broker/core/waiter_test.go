@@ -139,7 +139,7 @@ func TestAWaiterTimesOutWithoutTheLease(t *testing.T) {
 }
 
 // The connection of a waiting link may be busy, for example with a transaction that waits for the same quota.
-func TestAWaiterLeavesTheLineOfARateQuotaWithoutItsConnection(t *testing.T) {
+func TestWaiterOnABusyConnectionDoesNotBlockARateQuota(t *testing.T) {
 	withQueue(t, func(cfg *core.Config) {
 		cfg.Quotas = quota.NewLimiter()
 		cfg.Quotas.Set(quota.Tenant{User: true, Name: "guest"}, map[string]int64{topology.MaxPublishRate: 1})
@@ -157,7 +157,7 @@ func TestAWaiterLeavesTheLineOfARateQuotaWithoutItsConnection(t *testing.T) {
 			f.Errorf("two messages were admitted in %v", waited)
 		}
 		<-l.woken
-		l.route(nil) // it has paid already
+		l.route(nil) // the quota was already charged
 		l.route(core.ErrWouldWait)
 		l.waiter.Close()
 	})

@@ -40,7 +40,7 @@ func TestRepeatedDeathsKeepEveryHeader(t *testing.T) {
 }
 
 // The routing-keys of a death are the routing key and all CC keys, which is one more than an array may hold.
-func TestAFullCCHeaderSurvivesADeath(t *testing.T) {
+func TestFullCCHeaderSurvivesDeadLettering(t *testing.T) {
 	cc := slices.Repeat([]any{"k"}, wire.ArrayEntriesMax)
 	m := queue.Message{TTL: queue.NoTTL, Properties: encodeProperties(t, wire.Properties{Headers: wire.Table{"CC": cc}})}
 	for range 2 {
@@ -51,8 +51,8 @@ func TestAFullCCHeaderSurvivesADeath(t *testing.T) {
 	}
 }
 
-// A level 1 node would drop a message with more than 1,024 headers when it dies again.
-func TestALetterBeyondTheOldHeaderLimitWaitsForLevel2(t *testing.T) {
+// A level 1 node would drop a message with more than 1,024 headers when it is dead-lettered again.
+func TestDeadLetterAboveTheOldHeaderLimitWaitsForLevel2(t *testing.T) {
 	tests := []struct {
 		headers int
 		level   uint64

@@ -52,7 +52,7 @@ func (r *Router) ledgerWarns(s *queue.Settings) bool {
 	return !s.DeadLettersWait && (r.cfg.Level == nil || r.cfg.Level() >= level.Fourth)
 }
 
-// readable refuses a message that a node of an older release could not decode, and would drop when it dies again.
+// readable rejects a message that an older release could not decode, and would drop on its next dead-lettering.
 func (r *Router) readable(m *queue.Message) error {
 	view, err := message.Parse(m.Properties)
 	if err != nil || r.cfg.Level == nil || !view.ExceedsTableEntries() {
@@ -69,7 +69,7 @@ func unroutableAction(s *queue.Settings) string {
 	return "are dropped"
 }
 
-// withoutCycles leaves out the queues that the message would come back to by itself, and returns their names.
+// withoutCycles removes the queues that would form a dead-letter cycle, and returns their names.
 func (r *Router) withoutCycles(l *Letter, to []queue.ID) (kept []queue.ID, cycles []string) {
 	for _, id := range to {
 		if name, ok := r.cfg.Name(id); ok && l.Cycles(name) {
@@ -105,7 +105,7 @@ func (r *Router) routeDelayed(j *job) (m *queue.Message, now, later []queue.ID, 
 	return &next, routed.Queues, routed.Delayed, routed.Delay, nil
 }
 
-// firstArrival has queues check a message against their own windows, although a queue passes it on.
+// firstArrival makes queues check a message against their deduplication windows, although it comes from another queue.
 var firstArrival = queue.NewDuplicateCheck()
 
 // duplicateCheck returns the check for a message that leaves a delayed exchange. It is nil if the message was
@@ -163,7 +163,7 @@ func (r *Router) markMoved(m *queue.Message) {
 	}
 }
 
-// maxLogged limits how many distinct warnings once remembers.
+// maxLogged limits how many distinct warnings logOnce remembers.
 const maxLogged = 1024
 
 // logOnce suppresses repeats of a log line that would otherwise appear for every message.

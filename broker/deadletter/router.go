@@ -49,8 +49,8 @@ type Config struct {
 	// Ready is closed once this node has caught up with the definitions that existed at startup. Routing waits for it,
 	// unless it is nil.
 	Ready <-chan struct{}
-	// Current returns nil once this node has every definition that was acknowledged before the
-	// call. It precedes the routing of each message, so it must be cheap. Nil: it always has.
+	// Current returns nil once this node has every definition that was acknowledged before the call. It is called for
+	// each message, so it must be cheap. If Current is nil, the definitions are always up to date.
 	Current func(ctx context.Context) error
 	// Name returns the name of a queue, or false if it no longer exists.
 	Name func(queue.ID) (string, bool)
@@ -67,7 +67,7 @@ type Router struct {
 	mu      sync.Mutex
 	stopped bool
 	lanes   map[source]*lane
-	logged  map[string]struct{} // the warnings that once has already logged
+	logged  map[string]struct{} // warnings that logOnce has already logged
 	running sync.WaitGroup
 }
 

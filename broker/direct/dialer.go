@@ -49,7 +49,7 @@ type address string
 func (address) Network() string  { return "direct" }
 func (a address) String() string { return string(a) }
 
-// conn is a Client as the core sees it. It has no socket and no consumers, so most methods have nothing to do.
+// conn adapts a Client to core.Conn. It has no socket and no consumers, so most methods do nothing.
 type conn struct{ c *Client }
 
 func (conn) Blocked(string)                    {}

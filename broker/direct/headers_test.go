@@ -11,7 +11,7 @@ import (
 )
 
 // Dead-lettering can grow the headers of a message beyond frame_max.
-func TestHeadersLargerThanAFrameCanBeTaken(t *testing.T) {
+func TestGetReturnsHeadersLargerThanAFrame(t *testing.T) {
 	r := newRig(t)
 	properties, err := wire.Properties{Headers: wire.Table{"large": strings.Repeat("x", 200_000)}}.Append(nil)
 	if err != nil {

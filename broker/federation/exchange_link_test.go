@@ -197,7 +197,7 @@ func TestOnlyRemovingTheFederationDeletesTheUpstreamQueue(t *testing.T) {
 		cause          error
 		before, after  string // the upstream u; "": removed
 		successor      string // another upstream that replaces it
-		queue, binding bool   // are kept
+		queue, binding bool   // whether each is expected to remain
 	}{
 		{cause: worker.ErrDeleted, before: plain},
 		{cause: worker.ErrDeleted, before: plain, successor: `{"uri":"amqp://elsewhere"}`},
@@ -233,7 +233,7 @@ func TestOnlyRemovingTheFederationDeletesTheUpstreamQueue(t *testing.T) {
 	}
 }
 
-func TestTheLeftoversOfALinkNameItsQueueWithoutCredentials(t *testing.T) {
+func TestLeftoverWarningNamesTheQueueWithoutCredentials(t *testing.T) {
 	withExchangeLink(t, func(t *testing.T, f *exchangeFixture) {
 		f.down.set(UpstreamComponent, "u", `{"uri":"amqp://user:secret@up"}`)
 		if got := f.provider.Specs(f.down.Topology)[0].Leftovers; !strings.Contains(got, `"`+linkQueue+`" on amqp://up`) || strings.Contains(got, "secret") {

@@ -93,7 +93,7 @@ func Links(t *topology.Topology) (links []*Link) {
 	return links
 }
 
-// exchangeLinks lists the links that the definitions ask for one exchange.
+// exchangeLinks lists the links that the definitions require for one exchange.
 func exchangeLinks(t *topology.Topology, vhost, name string) []*Link {
 	x := t.Exchange(vhost, name)
 	if x == nil || !federates(x) {

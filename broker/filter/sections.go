@@ -119,7 +119,8 @@ func setTimeOrZero(f *selector.Fields, i int, v wire10.Raw) {
 	f.SetInteger(i, int64(t))
 }
 
-// typedIDs begin the strings that Qpid JMS makes of IDs of other types. It escapes a string ID that begins the same way.
+// typedIDs are the prefixes that Qpid JMS adds when it converts a non-string ID to a string. A string ID with such a
+// prefix is escaped.
 var typedIDs = []string{"ID:AMQP_STRING:", "ID:AMQP_UUID:", "ID:AMQP_ULONG:", "ID:AMQP_BINARY:", "ID:AMQP_NO_PREFIX:"}
 
 // setID converts a message ID or a correlation ID to a string. prefix is added to a string that lacks "ID:".

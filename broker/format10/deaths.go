@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// An entry of x-death has one time, in seconds. The entries of a 1.0 message also have these two, in milliseconds.
-// A 0-9-1 consumer does not see them.
+// An x-death entry has one timestamp, in seconds. For an AMQP 1.0 message it also has these two fields, in
+// milliseconds, which a 0-9-1 consumer does not see.
 const (
 	firstTime = "first-time"
 	lastTime  = "last-time"

@@ -231,7 +231,7 @@ func appendEscaped(dst, name []byte) []byte {
 	return dst
 }
 
-// appendApplicationProperties appends that section of a 0-9-1 message, unless it would be empty.
+// appendApplicationProperties appends the application-properties section for a 0-9-1 message, unless it would be empty.
 func appendApplicationProperties(dst []byte, p *basic) []byte {
 	headers, start := p.get(wire.HasHeaders), len(dst)
 	if headers == nil {

@@ -45,7 +45,7 @@ func AppendGroupID(dst []byte, m *queue.Message) []byte {
 	return appendID(dst, s.fields().GroupID)
 }
 
-// AppendCorrelationID appends the correlation-id of a 1.0 message as 0-9-1 spells it, whatever its type and length.
+// AppendCorrelationID appends the correlation-id of a 1.0 message in its 0-9-1 form, whatever its type and length.
 func AppendCorrelationID(dst []byte, m *queue.Message) []byte {
 	var s stored
 	s.load(m.Extensions)

@@ -60,7 +60,7 @@ type amqpSource struct {
 	consumer     *amqpclient.Consumer
 	noAck        bool
 	subscription Subscription
-	canceled     atomic.Bool // and all deliveries are read
+	canceled     atomic.Bool // the consumer is canceled and all deliveries are read
 
 	mu      sync.Mutex
 	unacked []uint64 // ascending
@@ -96,7 +96,8 @@ func (s *amqpSource) Ack(tags []uint64) error {
 	return nil
 }
 
-// remove forgets sorted tags. It returns how many of them were the oldest deliveries, which one acknowledgement can cover.
+// remove deletes the given sorted tags. It returns how many of them were the oldest deliveries, which one multiple ack
+// can cover.
 func (s *amqpSource) remove(tags []uint64) (oldest int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -176,7 +176,8 @@ func TestAnAMQP10SourceKeepsToItsPrefetchAndReleasesTheRest(t *testing.T) {
 	})
 }
 
-// Otherwise each consumer timeout would add another copy of every held message, and could use up its delivery limit.
+// If the source continued, each consumer timeout would duplicate every held message, and could exhaust its delivery
+// limit.
 func TestAnAMQP10SourceEndsWhenTheServerTakesBackADelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, uri, cfg := newPeer10(t)

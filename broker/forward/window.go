@@ -64,7 +64,7 @@ func (w *window) canSend() bool {
 	return !w.waiting[0].isolated()
 }
 
-// send moves the first waiting message in flight.
+// send marks the first waiting message as in flight.
 func (w *window) send(seq uint64) *entry {
 	e := w.waiting[0]
 	w.waiting[0], w.waiting = nil, w.waiting[1:]
@@ -73,7 +73,7 @@ func (w *window) send(seq uint64) *entry {
 	return e
 }
 
-// retry makes the held messages wait to be sent again.
+// retry queues the held messages for resending.
 func (w *window) retry() {
 	w.held = slices.DeleteFunc(w.held, func(e *entry) bool {
 		if !e.unsendable {
@@ -84,7 +84,7 @@ func (w *window) retry() {
 	slices.SortFunc(w.waiting, byOrder)
 }
 
-// interrupt makes the messages in flight wait for the next destination.
+// interrupt queues the in-flight messages for resending after a reconnect.
 func (w *window) interrupt() {
 	for _, e := range w.inFlight {
 		e.interrupted++
@@ -100,8 +100,8 @@ func (w *window) anyCounted() bool {
 	return slices.ContainsFunc(all, func(e *entry) bool { return e.counted })
 }
 
-// abandon forgets the unsent and held messages that a lost source will deliver again. With probe, it keeps
-// one that has been refused, whose acceptance will show that consuming is useful again.
+// abandon drops the unsent and held messages, which a lost source will redeliver. If probe is set, it keeps one refused
+// message to detect when the destination accepts messages again.
 func (w *window) abandon(probe bool) {
 	forget := func(e *entry) bool {
 		if e.settled && !e.unsendable {

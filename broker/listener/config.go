@@ -15,10 +15,10 @@ type Config struct {
 	HandshakeTimeout time.Duration // from accept to the end of the login; default 10 s
 	TLSTimeout       time.Duration // for the PROXY header, and for the TLS handshake; default 5 s
 
-	// MaxConnections is the node's connection limit: 50,000. It only sizes the pool of lingering
-	// sockets here. The front ends enforce it, because each protocol has its own refusal.
+	// MaxConnections is the node's connection limit (default 50,000). Here it only sizes the pool of lingering sockets.
+	// The front ends enforce it, because each protocol has its own error.
 	MaxConnections int
-	// MaxHandshakes limits the clients that have not logged in yet: 1,000. Further clients wait.
+	// MaxHandshakes limits the clients that have not logged in yet (default 1,000). Further clients wait.
 	MaxHandshakes int
 	// MaxHandshakesPerAddress limits them per address, and further clients are refused. A negative
 	// value disables the limit. The default is an eighth more than MaxHandshakes, plus one: a reconnect

@@ -38,7 +38,7 @@ type slot struct {
 	address string
 	since   time.Time // when the login last advanced
 	turn    turn
-	counted bool // in the limiter's pending
+	counted bool // included in the limiter's pending counts
 
 	freed sync.Once
 }

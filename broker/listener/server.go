@@ -35,7 +35,7 @@ type Server struct {
 	handshakes *handshakeLimiter
 	refusals   auth.Refusals
 
-	waitingUpgrades chan struct{} // see maxWaitingUpgrades
+	waitingUpgrades chan struct{} // semaphore with maxWaitingUpgrades slots
 
 	longLinger, shortLinger *linger
 }

@@ -21,11 +21,11 @@ type upgrade struct {
 	acceptKey   string
 	subprotocol string
 	credentials *auth.Credentials
-	notLoopback bool   // see originNotLoopback
+	notLoopback bool   // loopback-only users may not log in
 	early       []byte // input that followed the request
 }
 
-// refusal is the HTTP response to any other request.
+// refusal is the HTTP response to a request that cannot be upgraded.
 type refusal struct {
 	status int
 	text   string

@@ -18,7 +18,7 @@ import (
 
 // WebSocketOptions configure a WebSocket endpoint. Compression is never negotiated.
 type WebSocketOptions struct {
-	Path string // on dedicated ports: "/ws"
+	Path string // URL path on dedicated ports; default "/ws"
 
 	Subprotocols       []string // in the server's order of preference
 	RequireSubprotocol bool     // refuse a client that offers none of them
@@ -26,7 +26,7 @@ type WebSocketOptions struct {
 	TextFrames bool // send each Write that is valid UTF-8 as a text message
 	RejectText bool // close the connection with status 1003 on a text message
 
-	IdleTimeout  time.Duration // how long the handler may wait for input in vain; 0: no limit
+	IdleTimeout  time.Duration // how long the handler may wait for input; 0: no limit
 	MaxFrameSize int64         // bytes of an incoming message, including all its fragments; 0: no limit
 
 	HTTPAuth bool // put the request's Basic credentials in Conn.Credentials

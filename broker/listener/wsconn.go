@@ -42,7 +42,7 @@ type wsConn struct {
 	readDeadline  time.Time // as set by the handler
 	writeDeadline time.Time // as set by the handler
 	idleDeadline  time.Time // deadline of the latest read; zero without an idle timeout
-	pongs         []byte    // frames for sendPongs, which is running or about to if there are any
+	pongs         []byte    // pending pong frames; if there are any, sendPongs has been started
 	closeStatus   ws.StatusCode
 	closing       bool
 }

@@ -20,11 +20,11 @@ type wsDecoder struct {
 
 	header    [ws.MaxHeaderSize]byte // the next frame's header
 	headerLen int
-	reader    bytes.Reader           // over header
+	reader    bytes.Reader           // reads from header
 	scratch   [ws.MaxHeaderSize]byte // for ws.ReadHeaderBuffer
 	inPayload bool
 	frame     ws.Header // the current frame, while inPayload
-	offset    int64     // in its payload
+	offset    int64     // position in the frame's payload
 	control   []byte    // the payload of a control frame so far
 
 	fragmented bool   // a message is incomplete

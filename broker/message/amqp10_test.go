@@ -197,7 +197,7 @@ func TestConversionFrom091(t *testing.T) {
 	}
 }
 
-// wideData is a data section in an encoding that no encoder would choose again.
+// wideData is a data section in a non-minimal encoding, which re-encoding would change.
 var wideData = []byte("\x00\x80\x00\x00\x00\x00\x00\x00\x00\x75\xb0\x00\x00\x00\x02hi")
 
 func TestBareMessageSurvivesWhatTheBrokerAdds(t *testing.T) {
@@ -366,7 +366,7 @@ func TestPassingThroughDoesNotAllocate(t *testing.T) {
 	equal(t, "to and subject", string(in.To)+" "+string(in.Subject), "to subject")
 }
 
-// FuzzAccepted checks that an accepted message can be delivered with either protocol, also after a death.
+// FuzzAccepted checks that an accepted message can be delivered with either protocol, even after dead-lettering.
 func FuzzAccepted(f *testing.F) {
 	f.Add(typical())
 	f.Add(slices.Concat(annotations("x-cc", w.List{"a"}, "x-m", symbols("k", w.Array{Type: w.TypeInt, Items: []any{int32(1)}})), data("a"), wideData))

@@ -36,10 +36,10 @@ type Queue struct {
 	InMemory       bool    // its messages are in the memory of one node
 	Paused         bool
 	Grouped        bool        // it has message groups
-	KeysOwned      uint64      // by consumers
+	KeysOwned      uint64      // group keys owned by consumers
 	KeyWaiting     uint64      // messages that wait for their key
 	Duplicates     uint64      // dropped by deduplication
-	WindowIDs      uint64      // in its deduplication windows
+	WindowIDs      uint64      // IDs in its deduplication windows
 	Spilled        uint64      // messages that an InMemory queue has moved to disk
 	SpilledBytes   uint64      // their size
 	Scheduled      uint64      // messages that are not due yet

@@ -52,7 +52,7 @@ func (c *coder) length(n int) int {
 	return int(v)
 }
 
-// present codes a condition and returns it.
+// present encodes or decodes a presence flag and returns it.
 func (c *coder) present(is bool) bool {
 	var v uint8
 	if is {

@@ -18,9 +18,9 @@ const (
 
 // Exchanges are the unfinished QoS 1 and 2 exchanges of a session in a backup.
 type Exchanges struct {
-	Producer   queue.ProducerID // as from RestoredStamp
+	Producer   queue.ProducerID // as returned by RestoredStamp
 	NextNumber uint64
-	Inbound    []Inbound // with numbers as from RestoredStamp
+	Inbound    []Inbound // numbered by RestoredStamp
 	Released   []Delivery
 	Pinned     []Pinned
 }
@@ -76,7 +76,8 @@ func (x *Exchanges) Validate() error {
 	return nil
 }
 
-// unknownTo reports whether s is neither the original session nor restored from it. The receiver may be nil.
+// unknownTo reports whether s is neither the session that the exchanges came from nor a restored copy. The receiver may
+// be nil.
 func (x *Exchanges) unknownTo(s *Session) bool {
 	return x != nil && RestoredStamp(s.Producer, 0) != RestoredStamp(x.Producer, 0)
 }

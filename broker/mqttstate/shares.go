@@ -18,7 +18,7 @@ type shareKey struct{ vhost, name, filter string }
 type share struct {
 	members  int
 	producer queue.ProducerID // used for new claims
-	issued   uint64           // claims since there was last none open, or since the producer changed
+	issued   uint64           // claims issued; reset when no claim is open or the producer changes
 	claims   []claim          // oldest first
 }
 

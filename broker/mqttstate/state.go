@@ -46,7 +46,7 @@ func New() *State {
 	}
 }
 
-// change is a State while a batch is applied to it.
+// change wraps a State while a batch is applied.
 type change struct {
 	*State
 	Header

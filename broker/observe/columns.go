@@ -59,7 +59,7 @@ func (r *Recorder) Column(ctx context.Context, c Column) map[uint64]leader.Colum
 		c.Of = readyIfConsumed
 	}
 	groups := make(map[uint64]leader.Column)
-	for group, e := range r.cfg.Engines() { // outside of with: Run must not wait for this
+	for group, e := range r.cfg.Engines() { // not inside r.with, which would block Run
 		if c.Of == nil {
 			groups[group] = leader.Column{}
 		} else if values, err := e.Values(ctx, c.Kind == Age, func(f *leader.Figures) float64 { return c.Of(group, f) }); err == nil {

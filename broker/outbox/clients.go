@@ -99,7 +99,7 @@ func consumerFields(i *core.Info, channel uint16, k *core.Subscriber) events.Fie
 	return events.Fields{"consumer_tag": k.Tag, "channel": channelPID(i, channel), "queue": k.Queue.Name, "vhost": i.VHost, events.ActorField: i.User}
 }
 
-// channelPID is the connection's for a protocol without channels.
+// channelPID returns a channel's PID, or the connection's PID for a protocol without channels.
 func channelPID(i *core.Info, channel uint16) string {
 	if channel == 0 {
 		return events.PID(i.ID)

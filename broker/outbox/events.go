@@ -104,7 +104,7 @@ func (e *Events) encode(fields events.Fields, now time.Time) (m queue.Message, o
 	return queue.Message{Properties: properties}, err == nil && deliverable(properties, e.maxPropertyBytes)
 }
 
-// deliverable reports whether properties meet the limits that apply to a publisher's.
+// deliverable reports whether properties are within the limits for published messages.
 func deliverable(properties []byte, maxBytes int) bool {
 	_, err := message.Parse(properties)
 	return err == nil && len(properties) <= maxBytes

@@ -76,7 +76,7 @@ func (b *buffer) Run(ctx context.Context, to Target) error {
 		case <-b.wake:
 			b.flush(ctx, to)
 		case <-ctx.Done():
-			b.flush(ctx, to) // without waiting: the events of the connections that the shutdown has closed
+			b.flush(ctx, to) // publish the shutdown's connection.closed events without waiting
 			return nil
 		}
 	}

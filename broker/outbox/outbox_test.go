@@ -51,7 +51,7 @@ func (b *buffer) headers(i int) map[string]any {
 	return message.Stored(b.waiting[i].message.Properties).Headers()
 }
 
-func TestNothingIsWantedWithoutASwitchAndABinding(t *testing.T) {
+func TestOutboxIsInactiveUnlessEnabledAndBound(t *testing.T) {
 	e, f := NewEvents("/", maxBytes), NewFirehose("n1", maxBytes)
 	changed := func(kind topology.ChangeKind, vhost string) func() {
 		return func() {
@@ -158,7 +158,7 @@ func (s sink) Deliver(ds []core.Delivery) {
 }
 
 // STOMP and XMPP use the core in this way.
-func TestAClientOfTheCoreIsObserved(t *testing.T) {
+func TestCoreClientProducesEventsAndTraces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		check := func(err error) {
 			t.Helper()

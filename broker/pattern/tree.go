@@ -26,7 +26,7 @@ const (
 	opBehind              // sub[0], least to most bytes long, matches up to here, or does not
 )
 
-// unbounded is the most of a repetition or a length without a limit.
+// unbounded is the maximum of a repetition or length that has no limit.
 const unbounded = -1
 
 type node struct {

@@ -14,7 +14,7 @@ const (
 	MessageDeduplication = "x-message-deduplication"
 	CacheTTL             = "x-cache-ttl"
 	CacheSize            = "x-cache-size"
-	cachePersistence     = "x-cache-persistence" // the plugin's; a window is always as durable as its queue
+	cachePersistence     = "x-cache-persistence" // accepted for the RabbitMQ plugin; a window is always as durable as its queue
 )
 
 // deduplicationArgument parses the values of one argument.

@@ -141,7 +141,7 @@ func TestOnlyStoredMessagesAreRecordedAndTheyStayRecorded(t *testing.T) {
 	p.expect("a b c", "c")
 }
 
-func TestMessagesThatQueuesPassOnAreNotDuplicates(t *testing.T) {
+func TestMessagesFromOtherQueuesAreNotDeduplicated(t *testing.T) {
 	p := newIDPublisher(t, windowOf(time.Minute, 10))
 	dead, moved, delayed := withID("a"), withID("a"), withID("a")
 	dead.Died = true

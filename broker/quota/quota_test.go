@@ -153,7 +153,7 @@ func TestAUsersRateDoesNotDelayOtherUsers(t *testing.T) {
 	})
 }
 
-func TestALargeMessagePassesAndIsPaidFor(t *testing.T) {
+func TestLargeMessageIsAdmittedAndChargedToTheQuota(t *testing.T) {
 	withCluster(t, func(c *testCluster) {
 		c.set(shop, topology.MaxPublishByteRate, 100)
 		k := c.flood(0, "bob", 1000)

@@ -199,7 +199,7 @@ func (b *Backend) find(ctx context.Context, c auth.Credentials) (*user, error) {
 	return u, nil
 }
 
-// errUserName refuses a name that a directory could truncate or alter, and so take for another user's.
+// errUserName rejects a name that a directory could truncate or alter, and so mistake for another user's name.
 var errUserName = errors.New("an LDAP user name must be valid UTF-8 without NUL characters")
 
 // errRefused means that the server was reachable and rejected the credentials.

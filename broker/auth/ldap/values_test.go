@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// awkwardValues mean something in a filter, a DN or a regular expression.
+// awkwardValues contain characters that are special in a filter, a DN or a regular expression.
 var awkwardValues = []string{
 	"anna", "", "\x00", "a\x00b", "*", ".*", "a|", "a.b", "(", "*)(a=b", "a,ou=x", "a+cn=b", `a\`, `a\E.*`, " a ", "#a", "a b#c", "a-z", "${name}", "é", "\xff", "\n",
 }

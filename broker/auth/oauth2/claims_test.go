@@ -35,7 +35,7 @@ func TestClockSkewIsToleratedForNotBeforeOnly(t *testing.T) {
 	})
 }
 
-func TestAnEmptyScopePrefixIsEmpty(t *testing.T) {
+func TestEmptyScopePrefixOverridesTheDefault(t *testing.T) {
 	p := newProvider(t)
 	cfg := p.config()
 	cfg.Servers[0].NoScopePrefix = true

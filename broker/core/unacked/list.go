@@ -10,7 +10,7 @@ import (
 // Entry is one unacknowledged delivery. Owner is the front end's record of the subscription that it came from.
 type Entry[O any] struct {
 	Tag   uint64
-	Seq   uint64 // in its queue
+	Seq   uint64 // sequence number in its queue
 	Owner *O     // never nil
 	At    int64  // when it was sent, by the caller's clock
 }

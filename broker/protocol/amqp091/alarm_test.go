@@ -44,7 +44,7 @@ func (a *alarms) set(b *coretest.Broker, queue, reason string) {
 	a.changed = make(chan struct{})
 }
 
-// withAlarms runs f in a bubble with fake alarms and the queues "short" and "roomy".
+// withAlarms runs f in virtual time with fake alarms and the queues "short" and "roomy".
 func withAlarms(t *testing.T, f func(t *testing.T, a *alarms, b *coretest.Broker, l *core.Broker, c *amqptest.Client)) {
 	var a *alarms
 	bubble(t, func(t *testing.T, b *coretest.Broker, l *core.Broker, c *amqptest.Client) {

@@ -157,7 +157,7 @@ func TestAnOfflineNodeNacksPublishes(t *testing.T) {
 	}
 }
 
-func TestAnOfflineNodeDoesNotVouchForDefinitions(t *testing.T) {
+func TestOfflineNodeRefusesRequestsThatNeedCurrentDefinitions(t *testing.T) {
 	for _, m := range []wire.Method{
 		&wire.QueueDeclare{Queue: "q"},
 		&wire.QueueDeclare{Queue: "q", Passive: true},

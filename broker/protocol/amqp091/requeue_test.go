@@ -67,7 +67,7 @@ func TestAPausedChannelKeepsAMessageGroupInOrder(t *testing.T) {
 	})
 }
 
-func TestAShovelsRequeuesAreNoFailedDeliveries(t *testing.T) {
+func TestShovelRequeuesDoNotCountAsFailedDeliveries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, ln := coretest.New(t), newPipeListener()
 		_, stop := amqptest.Run(t, ln, amqptest.NewConfig(b))

@@ -129,7 +129,7 @@ func TestARevokedPermissionEndsAPublishersSession(t *testing.T) {
 	})
 }
 
-func TestAClientThatDoesNotReadIsNotRead(t *testing.T) {
+func TestReadingPausesWhileResponsesAreUnread(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		c := r.connect()
 		echo := c.Flow()

@@ -183,7 +183,7 @@ func TestSessionExpiry(t *testing.T) {
 	})
 }
 
-func TestImportedQueuesAreASession(t *testing.T) {
+func TestImportedQueuesResumeAsASession(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		for name, key := range map[string]string{"mqtt-subscription-cqos0": "zero.*", "mqtt-subscription-cqos1": "one.#"} {
 			r.apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: name, Durable: true, Arguments: topology.Arguments{"x-expires": int64(1000000)}}},

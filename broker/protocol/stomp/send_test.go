@@ -48,7 +48,7 @@ func TestErrorFollowsEarlierReceiptsAndEndsLaterOnes(t *testing.T) {
 	})
 }
 
-func TestDisconnectVouchesForSendsWithoutReceipt(t *testing.T) {
+func TestDisconnectReceiptCoversEarlierSends(t *testing.T) {
 	for outcome, want := range map[string]string{
 		"committed": "RECEIPT|receipt-id:bye", "refused": "ERROR|message:Message refused", "unknown": "ERROR|message:Not committed|receipt-id:bye",
 	} {

@@ -105,7 +105,7 @@ func TestDeliveryIsAcknowledgedOnlyAfterALaterPing(t *testing.T) {
 	})
 }
 
-func TestSlowServerGetsOnlyThePrefetchAndIsThenGivenUp(t *testing.T) {
+func TestSlowServerGetsOnlyThePrefetchAndIsThenDisconnected(t *testing.T) {
 	run(t, func(r *rig) {
 		s := r.online()
 		s.holdPings()

@@ -117,7 +117,7 @@ func TestAFailedWillIsRepeatedWithItsStampAndDelaysNoOther(t *testing.T) {
 	})
 }
 
-func TestHopelessWillsAreDroppedAndLogged(t *testing.T) {
+func TestUnpublishableWillsAreDroppedAndLogged(t *testing.T) {
 	withJanitor(t, func(f *fixture) {
 		f.release("/", "lost", confirm.ErrLost)
 		f.release("/", "invalid", ErrUnpublishable)
