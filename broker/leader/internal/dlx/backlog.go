@@ -61,7 +61,7 @@ func (l *backlog) add(number uint64, safe []queue.ID) {
 	}
 }
 
-// Keep preserves the logs and data after Close, for debugging.
+// take removes the first message and returns it with the targets that already have it.
 func (l *backlog) take() (number uint64, safe []queue.ID) {
 	p := l.parts[0]
 	number = p.first
