@@ -130,7 +130,7 @@ func TestQueueStaysSealedWhileItsDeletionIsUndecided(t *testing.T) {
 	}
 }
 
-func TestAQueueThatWasSeenSealedLeavesNothingBehind(t *testing.T) {
+func TestReconcilerDoesNotLeakSealedQueueState(t *testing.T) {
 	log := transient.NewLog(1<<20, func([]queue.ID) {})
 	r := newReconciler(7, leader.EdgeID{Node: "a@1", Epoch: 1}, definedHere{topology.New()}, log, nil, slog.New(slog.DiscardHandler))
 	r.sealed[1] = time.Now()

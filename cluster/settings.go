@@ -48,8 +48,8 @@ func (r *reconciler) configureCurrent(ctx context.Context, queues map[queue.ID]q
 	if len(queues) == 0 {
 		return nil
 	}
-	// The definitions after the barrier are at least as new as any settings from before it. Their revision is lower
-	// all the same if a forced recovery has shortened the meta group's log.
+	// The definitions after the barrier are at least as new as any earlier settings. Their revision can still be lower,
+	// if a forced recovery has shortened the meta group's log.
 	floors := make(map[queue.ID]uint64, len(queues))
 	r.log.Locked(func(s *queue.State) {
 		for id := range queues {
@@ -79,8 +79,7 @@ func (r *reconciler) hasSettings(c queue.Revise) (yes bool) {
 	return yes
 }
 
-// verifySettings brings the settings that an earlier leader has left up to date, and reports whether it did before
-// ctx ended.
+// verifySettings updates the settings inherited from an earlier leader. It returns false if ctx ends first.
 func (r *reconciler) verifySettings(ctx context.Context) bool {
 	for {
 		err := r.configureDiffering(ctx)

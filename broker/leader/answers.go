@@ -16,7 +16,7 @@ const (
 	Unseen                    // the message never reached a client, so it is ready again and no requeue is counted
 )
 
-// These answers refine older ones. A leader of a release before level 4 does not know them, and applies Answer.Basic.
+// These outcomes are variants of the ones above. A leader that predates level 4 applies Answer.Basic instead.
 const (
 	// Skip removes a message like Ack, but counts it as skipped, because no client has received it.
 	Skip Answer = Unseen + 1 + iota
@@ -25,7 +25,7 @@ const (
 	Interrupt
 )
 
-// Basic returns the nearest answer that every release supports.
+// Basic returns the closest outcome that every release supports.
 func (a Answer) Basic() Answer {
 	switch a {
 	case Skip:

@@ -33,7 +33,8 @@ type Config struct {
 	// Expired is called when a queue has been unused for its expiry period, and periodically after that. It must not
 	// block.
 	Expired func(queue.ID)
-	// Stopping reports whether the queues are about to be lost because their process is stopping. Nil: they outlive it.
+	// Stopping reports whether the queues will be lost because their process is stopping. It is nil if they outlive the
+	// process.
 	Stopping func() bool
 	// DeadLetter routes one dead-lettered message according to s. It must not block. If it is nil, such messages stay
 	// pending.
@@ -61,7 +62,7 @@ type Config struct {
 	// Ledger is notified of the messages that are removed in this term: see queue.State.ObserveLedgers. It may be nil.
 	Ledger queue.LedgerObserver
 	// SettingsVerified is closed when the queues' settings are at least as new as the definitions were at the start of
-	// this term. Nil: they are.
+	// this term. If it is nil, the settings count as verified.
 	SettingsVerified <-chan struct{}
 	// Grace is how long the engine waits for an unreachable edge before it redelivers that edge's messages. The default
 	// is 5 s.

@@ -51,7 +51,7 @@ func hasDemand(q *queueRuntime) bool {
 	return waiting != nil && q.msgs.ReadyCount() == 0
 }
 
-// reportDemand runs after q was served. While only a Mark delays deliveries, the ready messages are no backlog.
+// reportDemand runs after each pass over q. Ready messages that only wait for a Mark do not count as a backlog.
 func (e *Engine) reportDemand(q *queueRuntime) {
 	if len(e.demandWatches[q.id]) == 0 || q.awaitsMark() {
 		return

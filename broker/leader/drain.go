@@ -20,11 +20,11 @@ type Drained struct {
 func (Drain) request() {}
 func (Drained) event() {}
 
-// pendingDrain is a Drain without a response.
+// pendingDrain is a Drain that has not completed yet.
 type pendingDrain struct {
 	s          *sub
 	keepCredit bool
-	unused     int // taken back so far
+	unused     int // credit revoked so far
 }
 
 func (at *attachment) requestDrain(r Drain) {
@@ -45,7 +45,8 @@ func (at *attachment) requestDrain(r Drain) {
 	}
 }
 
-// finishDrains ends a pass over q. Everything that delays a drain schedules q again when it is over.
+// finishDrains completes drains at the end of a pass over q. If a drain must wait, q is scheduled again when the wait
+// ends.
 func (q *queueRuntime) finishDrains() {
 	if len(q.drains) == 0 || q.e.loop.Err() != nil {
 		return

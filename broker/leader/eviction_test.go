@@ -69,7 +69,7 @@ func TestSilentEdgeIsEvicted(t *testing.T) {
 	}
 }
 
-// An auto-delete queue must not go, with its messages, because of a pause of a few seconds.
+// A pause of a few seconds must not delete an auto-delete queue and its messages.
 func TestEvictedConsumersStayRegisteredForAWhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})

@@ -99,7 +99,7 @@ func (g *groupRig) groupStats() leader.GroupStats {
 	return list[0].GroupStats
 }
 
-func TestAKeyChangesHandsAfterTheCommit(t *testing.T) {
+func TestGroupKeyChangesOwnerOnlyAfterTheCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := new(slowLog)
 		g := newGroupRig(t, log, queue.Settings{})
@@ -323,7 +323,7 @@ func TestABusyKeyWithALongBacklogBlocksNoOther(t *testing.T) {
 	})
 }
 
-func TestAFreeKeyBehindABurstIsNotExpired(t *testing.T) {
+func TestMessageWithAFreeKeyDoesNotExpireBehindABurst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroupRig(t, nil, queue.Settings{MessageTTL: limit(0)})
 		g.consume(1, 1)

@@ -28,8 +28,8 @@ func (e *Engine) modify(q *queueRuntime, seq uint64, a Answer, m *Modification) 
 	}
 }
 
-// modified follows the commit of modifications and their requeues. A time that a consumer has set replaces the delay
-// of the queue's retry policy.
+// modified runs after modifications and their requeues are committed. A redelivery time set by a consumer overrides the
+// queue's retry policy.
 func (e *Engine) modified(modifies []queue.Modify, answers []queue.Answer) {
 	for i, c := range modifies {
 		q := e.queues[c.Queue]
@@ -48,7 +48,7 @@ func (e *Engine) modified(modifies []queue.Modify, answers []queue.Answer) {
 // annotationWarnInterval is the minimum time between an engine's warnings about dropped annotations.
 const annotationWarnInterval = time.Minute
 
-// reportDroppedAnnotations tells the operator, because a consumer gets no response to an outcome that it has settled.
+// reportDroppedAnnotations warns the operator. The consumer cannot be notified, because a settlement has no response.
 func (e *Engine) reportDroppedAnnotations(q *queueRuntime) {
 	if e.cfg.DroppedAnnotations != nil {
 		e.cfg.DroppedAnnotations.Add(1)

@@ -161,8 +161,8 @@ type Active struct {
 	Active bool
 }
 
-// Position says that a stream's consumer or a browser has skipped the messages before Next that it did not get.
-// It follows the deliveries of those that it got.
+// Position reports that a stream consumer or browser has advanced to Next. Every earlier message was either skipped or
+// delivered before this event.
 type Position struct{ Sub, Next uint64 }
 
 // Settled says that every settlement up to and including Number is committed.

@@ -14,9 +14,9 @@ const RestorePatience = schedule.RestorePatience
 // RestoreStatus describes a queue to a restore that is about to load messages.
 type RestoreStatus struct {
 	Backup   uint64 // the backup ID of the queue's latest restore, or 0
-	Loaded   uint64 // messages of that backup
+	Loaded   uint64 // messages loaded from that backup
 	Complete bool
-	Numbered bool // it preserves sequence numbers; a leader below level 4 may not report this
+	Numbered bool // the restore preserves sequence numbers; a leader below level 4 may not report this
 
 	Stored  uint64 // messages, including scheduled ones and pending dead letters
 	NextSeq uint64

@@ -69,7 +69,7 @@ type oracle struct {
 	clients  map[uint64]*oracleClient
 	last     uint64 // sequence number
 	numbers  uint64 // the last number given to a subscription or settlement
-	exact    bool   // the redelivered flag has had no reason to be conservative
+	exact    bool   // nothing has happened that allows a spurious redelivered flag
 	holding  bool   // commits are delayed
 	pauses   bool   // a key may wait for its holder: time has passed, so it may be yielded, or it had several holders
 

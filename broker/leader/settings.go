@@ -10,8 +10,8 @@ import (
 // Revise is Configure for settings with a revision. When it returns, the queue has those settings or newer ones.
 func (e *Engine) Revise(ctx context.Context, c queue.Revise) error {
 	return e.exec(ctx, func(done func()) {
-		// A removal that is decided now would follow this command in the log. The old settings would cause it, and the new
-		// ones would discard the message instead of dead-lettering it. So the queue waits for the commit.
+		// Suspend removals until this command commits. A removal caused by the old settings would be applied under the
+		// new ones, which would discard the message instead of dead-lettering it.
 		q := e.queues[c.Queue]
 		waits := q != nil && q.settings.DeadLetters && !c.Settings.DeadLetters
 		if waits {

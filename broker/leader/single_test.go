@@ -125,7 +125,7 @@ func TestSingleActiveIsElectedAfterATakeover(t *testing.T) {
 }
 
 // Reconnecting to the same leader does not change the active consumer.
-func TestSingleActiveOverANewStream(t *testing.T) {
+func TestSingleActiveConsumerSurvivesAnEdgeReconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{SingleActive: true})
 		at, o := r.connect("a", subscription(1, consumer(10)), subscription(2, consumer(10)))

@@ -29,7 +29,7 @@ func fromSeq(seq uint64) leader.Start    { return leader.Start{From: leader.From
 func fromTime(at time.Time) leader.Start { return leader.Start{From: leader.FromTime, At: at} }
 
 // Reading removes no messages, and only credit limits a reader.
-func TestAStreamIsReadAndKept(t *testing.T) {
+func TestReadingAStreamRemovesNoMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStream(t, queue.Settings{})
 		r.publish("1", "2")

@@ -236,7 +236,7 @@ func TestRepeatedRequeueCountsOnceAtANewLeader(t *testing.T) {
 
 // One edge has an unconfirmed requeue of a message that another edge now holds. Both list it at the next leader. The
 // current holder keeps it, although it resumes last.
-func TestAnEarlierDeliveryClaimsNothing(t *testing.T) {
+func TestResumingAStaleDeliveryDoesNotClaimTheMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.publish("1")

@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	// ErrTxUnknown means that a transaction is committed entirely or not at all, but it is not known which.
+	// ErrTxUnknown means that the outcome of a transaction is unknown. It is either fully committed or not at all.
 	ErrTxUnknown = errors.New("transaction outcome unknown")
 	// ErrTxUnfinished means that a transaction is committed, but some queues have not applied it yet. They will.
 	ErrTxUnfinished = errors.New("transaction committed, but not yet visible in every queue")
@@ -33,7 +33,7 @@ const KeepPreparedInterval = 500 * time.Millisecond
 
 // TxPeers reaches the logs that hold the other parts of a transaction. Its methods retry until ctx ends.
 type TxPeers interface {
-	// Resolve aborts a transaction in the primary's log unless it is committed there, and reports which it is.
+	// Resolve aborts a transaction in the primary's log unless it is already committed, and returns the outcome.
 	Resolve(ctx context.Context, primary queue.TxTarget, id queue.TxID) (committed bool, err error)
 	// Finish returns when a participant has applied its part of a committed transaction, or no longer has it.
 	Finish(ctx context.Context, participant queue.TxTarget, id queue.TxID) error

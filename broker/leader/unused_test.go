@@ -74,7 +74,7 @@ func TestDeclareRestartsAQuorumQueuesExpiry(t *testing.T) {
 	})
 }
 
-func TestADeclareAfterTheReportPreventsTheExpiry(t *testing.T) {
+func TestDeclareCancelsAPendingQueueExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{Expires: limit(10_000)})
 		time.Sleep(10100 * time.Millisecond)

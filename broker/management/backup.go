@@ -168,7 +168,7 @@ func (s *backupAPI) startBackup(ctx context.Context, scope backupScope) (*starte
 	}
 	var d transfer.DefinitionsJSON
 	paused := s.pauses(scope)
-	if !paused { // view then follows the capture, which is too late
+	if !paused { // without a pause, view runs after the capture, which is too late
 		b.progress = s.readProgress(b, scope)
 	}
 	view := func(ctx context.Context) ([]*topology.Queue, error) {
@@ -320,7 +320,7 @@ func (b backupResponse) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// breakOff keeps the response from ending properly, so that even a client that does not verify it sees an error.
+// breakOff aborts the response, so that even a client that does not verify the backup sees an error.
 func (b backupResponse) breakOff() {
 	if b.control.Flush() == nil {
 		b.setDeadline(time.Unix(1, 0))

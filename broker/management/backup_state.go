@@ -7,14 +7,14 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// backupProgress is the metadata that says which messages need not be sent again. It must not be newer than the
-// captured queues, or a restored cluster would skip messages that it lacks. It is empty in format 1.
+// backupProgress records which messages need not be sent again. It must not be newer than the captured queues, or a
+// restored cluster would skip messages that it lacks. It is empty in format 1.
 type backupProgress struct {
 	format        uint32
 	checkpoints   []*backup.Checkpoint
 	sessions      map[queue.ProducerID]sessionProgress // by the session's producer
-	inbound       map[queue.StoredStamp]bool           // of the unfinished inbound exchanges
-	exchangeNames map[uint64]string                    // of the deduplicating exchanges, by serial number
+	inbound       map[queue.StoredStamp]bool           // stamps of the unfinished inbound MQTT QoS 2 flows
+	exchangeNames map[uint64]string                    // names of the deduplicating exchanges, by serial number
 }
 
 type sessionProgress struct {
@@ -59,7 +59,7 @@ func (p *backupProgress) readSessions(store mqttstate.Store, vhosts []string) {
 	})
 }
 
-// matchQueues prepares the sessions for writing. It drops the outbound exchanges of queues that were deleted.
+// matchQueues prepares the MQTT sessions for writing. It drops the outbound QoS flows of deleted queues.
 func (p *backupProgress) matchQueues(queues []*topology.Queue) {
 	if len(p.sessions) == 0 {
 		return
@@ -77,7 +77,7 @@ func (p *backupProgress) matchQueues(queues []*topology.Queue) {
 	}
 }
 
-// complete gives a captured record its form in the file. Only the stamps of unfinished exchanges can be used again.
+// complete converts a captured record to its file format. Only the stamps of unfinished QoS 2 flows can be reused.
 func (p *backupProgress) complete(r backup.Record) backup.Record {
 	switch r := r.(type) {
 	case *backup.Window:

@@ -101,7 +101,7 @@ type Messages interface {
 // Schedules are the messages that wait for their due time, in a queue or in a delayed message exchange.
 type Schedules interface {
 	ListScheduled(ctx context.Context, id queue.ID, q leader.ScheduleQuery) (leader.SchedulePage, error)
-	// ChangeScheduled returns how many messages it canceled or rescheduled, also with an error.
+	// ChangeScheduled returns how many messages it canceled or rescheduled, even when it fails.
 	ChangeScheduled(ctx context.Context, id queue.ID, c leader.ScheduleChange) (uint64, error)
 }
 
@@ -179,8 +179,8 @@ func MatchMessages(filter string) (func(*queue.Message) bool, error) { return me
 // until ctx ends.
 type CaptureFunc func(ctx context.Context, queues []*topology.Queue) (Capture, error)
 
-// CutFunc is like CaptureFunc, but captures all queues at one instant, which lies within its last call of view.
-// expected are the queues as known before the call.
+// CutFunc is like CaptureFunc, but captures all queues at one instant during its last call of view. The expected
+// argument lists the queues known before the call.
 type CutFunc func(ctx context.Context, expected []*topology.Queue, view ViewFunc) (Capture, error)
 
 // ViewFunc reads the current definitions, and returns the queues to capture. Clients wait while it runs.

@@ -52,7 +52,7 @@ func TestEveryRouteRefusesAmbiguousInput(t *testing.T) {
 	}
 }
 
-func TestNoSelectionIsWidened(t *testing.T) {
+func TestInvalidInputNeverWidensASelection(t *testing.T) {
 	w := newWorld(t)
 	w.keep(5)
 	const path = "/api/warren/queues/%2F/q/messages"
@@ -78,7 +78,7 @@ func TestNoSelectionIsWidened(t *testing.T) {
 	})
 }
 
-func TestHabitsOfExistingClientsAreAccepted(t *testing.T) {
+func TestQuirksOfExistingClientsAreAccepted(t *testing.T) {
 	w := newWorld(t)
 	w.keep(5)
 	w.steps([]step{

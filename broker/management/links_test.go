@@ -65,7 +65,7 @@ func TestAnImportTakesAMQP10Shovels(t *testing.T) {
 	w.steps([]step{{"GET /api/parameters/shovel?columns=name", 200, `[{"name":"new"},{"name":"old"}]`}})
 }
 
-func TestAShovelThatCannotRunYetIsWarnedOf(t *testing.T) {
+func TestShovelThatCannotRunYetCausesAWarning(t *testing.T) {
 	value := shovelValue(`"dest-queue":"b"`)
 	for _, request := range []string{
 		`PUT /api/parameters/shovel/%2F/s {"value":` + value + `}`,
@@ -95,7 +95,7 @@ func TestSettingAnUpstreamRequiresAccessToItsLocalVHosts(t *testing.T) {
 	}
 }
 
-func TestLoopingShovelsAndMissingUpstreamsAreWarnedOf(t *testing.T) {
+func TestLoopingShovelsAndMissingUpstreamsCauseWarnings(t *testing.T) {
 	const loop = "in an endless loop"
 	shovel := func(keys string) string {
 		return `PUT /api/parameters/shovel/%2F/s {"value":{"src-uri":"amqp://","src-queue":"q",` + keys + `}}`

@@ -67,7 +67,7 @@ func TestInvalidPublishAndGetRequestsAreRefused(t *testing.T) {
 	})
 }
 
-func TestAnUnconfirmedMessageIsNotCalledRouted(t *testing.T) {
+func TestUnconfirmedMessageIsNotReportedAsRouted(t *testing.T) {
 	w, b := withBroker(t)
 	b.Refuse(errors.New("full"))
 	w.steps([]step{{"POST /api/exchanges/%2F/amq.default/publish " + `{"routing_key":"full","payload":"","payload_encoding":"string","properties":{}}`,

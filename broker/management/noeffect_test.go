@@ -22,7 +22,7 @@ func (w *world) warnings(request string) string {
 	return strings.Join(got.Header().Values("Warning"), "\n")
 }
 
-func TestSettingsWithoutEffectAreWarnedOf(t *testing.T) {
+func TestSettingsWithoutEffectCauseWarnings(t *testing.T) {
 	for request, want := range map[string]string{
 		`PUT /api/parameters/federation-upstream/%2F/f {"value":{"uri":"amqp://u:secret@h"}}`:                           "",
 		`PUT /api/parameters/federation-upstream-set/%2F/f {"value":[]}`:                                                "",

@@ -17,7 +17,7 @@ type ledgerJSON struct {
 	Moved        uint64            `json:"moved"`
 	Discarded    map[string]uint64 `json:"discarded"`
 	DeadLettered map[string]uint64 `json:"dead_lettered"`
-	DeadLetters  map[string]uint64 `json:"dead_letters"` // what became of DeadLettered
+	DeadLetters  map[string]uint64 `json:"dead_letters"` // outcomes of the messages counted in DeadLettered
 	Duplicates   uint64            `json:"duplicates"`
 }
 

@@ -207,8 +207,8 @@ type Place struct {
 	Members, Online []string
 }
 
-// describeQueue fills in the fields that come from the definitions. If only names a field, other costly ones are
-// skipped.
+// describeQueue fills in the fields that come from the definitions. If the only argument is set, it skips all costly
+// fields except the named one.
 func describeQueue(t *topology.Topology, q *topology.Queue, only string) queueJSON {
 	wanted := func(member string) bool { return only == "" || only == member }
 	j := queueJSON{

@@ -290,7 +290,7 @@ func TestSortCacheIsKeyedByVHosts(t *testing.T) {
 }
 
 // A request that has ended may lack responses from nodes, and its expression matches nothing.
-func TestEndedRequestReturnsAndCachesNoPartialList(t *testing.T) {
+func TestCanceledRequestNeitherReturnsNorCachesAPartialList(t *testing.T) {
 	w := newWorld(t)
 	declare(t, w, "q")
 	ctx, cancel := context.WithTimeout(t.Context(), 0)

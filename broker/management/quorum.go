@@ -5,8 +5,7 @@ import (
 	"slices"
 )
 
-// toleranceJSON says how many more nodes may fail, whichever they are, before the meta group or
-// a queue group loses its majority.
+// toleranceJSON is how many more arbitrary nodes can fail before the meta group or a queue group loses its majority.
 type toleranceJSON struct {
 	NodeFailures      int      `json:"node_failures"`
 	Metadata          int      `json:"metadata"`           // for the meta group alone; -1 if it has no majority
@@ -72,8 +71,8 @@ func (g *groupJSON) awaits(node string) bool {
 	return slices.ContainsFunc(g.Replicas, func(r groupReplicaJSON) bool { return r.Node == node && !r.follows() })
 }
 
-// awaitsNewReplica reports whether the group is short of replicas and a node that has none should
-// wait for the repair. A replica that only moves for balance leaves the group its full size.
+// awaitsNewReplica reports whether a node without a replica should wait until an under-replicated group is repaired. A
+// group whose replica is only moving for balance is not under-replicated.
 func (g *groupJSON) awaitsNewReplica(node string, plan GroupPlan, h Health) bool {
 	if g.lists(node) {
 		return false

@@ -61,7 +61,7 @@ type GroupLoad struct {
 // rebalanceJSON is the outcome of a rebalance. All counts are of the selected queues.
 type rebalanceJSON struct {
 	Complete     bool              `json:"complete"`
-	LargestGroup int               `json:"largest_group"` // the most queues that can only move together
+	LargestGroup int               `json:"largest_group"` // queue count of the largest group; a group's queues move together
 	Nodes        []leaderShareJSON `json:"nodes"`
 	Pending      []pendingMoveJSON `json:"pending"`
 }

@@ -52,7 +52,7 @@ type Sight struct {
 
 // ClockSkew is a node's measurement of the wall clocks, in milliseconds.
 type ClockSkew struct {
-	Offset int64 `json:"offset"` // of its own clock from the cluster time; positive: ahead
+	Offset int64 `json:"offset"` // this node's clock minus the cluster time
 	Skew   int64 `json:"skew"`   // the largest difference between two of the clocks that it knows
 }
 
@@ -61,7 +61,7 @@ type TransactionStats struct {
 	Committed       uint64            `json:"committed"`
 	Aborted         map[string]uint64 `json:"aborted"` // by reason
 	Unknown         uint64            `json:"unknown"`
-	Prepared        int               `json:"prepared_parts"`   // now, in the queue groups that it leads
+	Prepared        int               `json:"prepared_parts"`   // current count in the queue groups that the node leads
 	ResolvedCommits uint64            `json:"resolved_commits"` // prepared parts whose coordinator was silent
 	ResolvedAborts  uint64            `json:"resolved_aborts"`
 }
@@ -273,7 +273,7 @@ func groupOf(plan GroupPlan, views []Sight) groupJSON {
 	damaged, missing, behind := false, false, false
 	replaced := slices.Clone(plan.Replaced)
 	for _, node := range voterNames(plan, leader) {
-		if i := slices.Index(replaced, node); i >= 0 { // what a new node of that name reports is about another replica
+		if i := slices.Index(replaced, node); i >= 0 { // a new node with the same name has a different replica
 			replaced, missing = slices.Delete(replaced, i, i+1), true
 			g.Replicas = append(g.Replicas, groupReplicaJSON{Node: node, Voter: true})
 			continue

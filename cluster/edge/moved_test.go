@@ -66,7 +66,7 @@ func TestAMovedMessageThatNoQueueStoresIsRefused(t *testing.T) {
 	}
 }
 
-func TestAMovedMessageNeedsOneOfItsQueues(t *testing.T) {
+func TestMovedMessageIsConfirmedIfAnyQueueStoresIt(t *testing.T) {
 	// The edge has not learned yet that the first two are deleted. It learns of the third while the message is in flight.
 	const forgotten, forgottenToo, justDeleted, sealed, sealedToo = 21, 31, 32, txRight, txLocal
 	for name, c := range map[string]struct {

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-func TestAFollowerCapturesDeadLettersThatLeaveBeforeItsCut(t *testing.T) {
+func TestFollowerCaptureIncludesDeadLettersForwardedMeanwhile(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		ps := newWorld(t).startThree()
 		leader := awaitLeading(t, ps)

@@ -46,7 +46,7 @@ func startWithSlowDisks(t *testing.T) (disks *slowDisks, a *process, followers [
 }
 
 // The times are virtual, so they count the syncs that a commit waits for.
-func TestACommitWaitsForOneSyncOnEachReplicaAtTheSameTime(t *testing.T) {
+func TestLeaderAndFollowersSyncAnEntryConcurrently(t *testing.T) {
 	const unit = time.Millisecond
 	for name, c := range map[string]struct{ leader, first, second, commit time.Duration }{
 		"equal disks":       {3 * unit, 3 * unit, 3 * unit, 3 * unit},

@@ -28,7 +28,7 @@ func TestRespondsOnlyWhileTheProcessRuns(t *testing.T) {
 	})
 }
 
-func TestMemberThatOnlyAThirdReachesStaysAlive(t *testing.T) {
+func TestIndirectlyReachableMemberStaysAlive(t *testing.T) {
 	for name, both := range map[string]bool{"both directions": true, "one direction": false} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, net *memnet.Network) {

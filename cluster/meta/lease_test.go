@@ -49,7 +49,7 @@ func useLease(t *testing.T, n *simNode) (stop func()) {
 
 // Every node that holds a lease has all the changes that Apply has acknowledged, despite random partitions and wrong
 // gossip.
-func TestNoLeaseLacksAnAcknowledgedChange(t *testing.T) {
+func TestLeaseHoldersHaveAllAcknowledgedChanges(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			simulate(t, func(t *testing.T, c *simCluster) {
@@ -96,7 +96,7 @@ func TestNoLeaseLacksAnAcknowledgedChange(t *testing.T) {
 }
 
 // A read of a change that is still in flight must not be followed by an older read elsewhere.
-func TestAReadWaitsForLeasesThatLackWhatItSaw(t *testing.T) {
+func TestReadWaitsForLaggingLeaseHolders(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		threeNodes(c)
 		leader, stale := c.leader(), c.follower()

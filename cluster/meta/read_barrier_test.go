@@ -12,7 +12,7 @@ import (
 )
 
 // After Current, a lagging node sees every change that another node has seen.
-func TestCurrentShowsWhatOthersHaveSeen(t *testing.T) {
+func TestReadBarrierShowsChangesSeenByOtherNodes(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.startThreeVoters(nil)
 		for round := range 50 {
@@ -30,7 +30,7 @@ func TestCurrentShowsWhatOthersHaveSeen(t *testing.T) {
 }
 
 // Current works when the last entry is a new leader's no-op, and all commands may be in a snapshot.
-func TestCurrentAfterANewLeader(t *testing.T) {
+func TestReadBarrierWorksAfterALeaderChange(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.startThreeVoters(nil)
 		for range 3 {
@@ -52,7 +52,7 @@ func TestCurrentAfterANewLeader(t *testing.T) {
 	})
 }
 
-func TestCurrentFailsInAMinority(t *testing.T) {
+func TestReadBarrierFailsWithoutAMajority(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.startThreeVoters(nil)
 		for _, n := range []*simNode{c.leader(), c.follower()} {
@@ -70,7 +70,7 @@ func TestCurrentFailsInAMinority(t *testing.T) {
 }
 
 // Concurrent calls share a few requests to the leader and append no entries.
-func TestCurrentIsSharedAndWritesNothing(t *testing.T) {
+func TestReadBarriersAreBatchedAndWriteNothing(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.startThreeVoters(nil)
 		m := c.follower().running()
@@ -102,7 +102,7 @@ func (l slowReads) GetLog(index uint64, e *raft.Log) error {
 }
 
 // Calls of Current return even if the leader stops while it serves them.
-func TestCurrentReturnsWhenTheLeaderStops(t *testing.T) {
+func TestReadBarrierReturnsWhenTheLeaderStops(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.startThreeVoters(nil)
 		l := c.leader()

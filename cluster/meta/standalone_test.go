@@ -37,7 +37,7 @@ func TestRestartedNodeCanBeForceRecoveredAlone(t *testing.T) {
 }
 
 // The other nodes are lost when a deposed leader has received a snapshot but no later entry.
-func TestANodeAloneCommitsNothingThatASnapshotHasReplaced(t *testing.T) {
+func TestStandaloneRecoveryDropsEntriesReplacedByASnapshot(t *testing.T) {
 	for _, c := range []struct {
 		name       string
 		snapshot   raft.SnapshotMeta

@@ -145,8 +145,7 @@ func (cs *Conns) start(c *conn) {
 	cs.loops.Go(func() { c.route(ctx) })
 }
 
-// Conn returns the connection to a peer, which may be down: calls on it fail
-// fast unless they say WaitForReady.
+// Conn returns the connection to a peer. While the peer is down, calls fail fast unless they use grpc.WaitForReady.
 func (cs *Conns) Conn(serverID string) (*grpc.ClientConn, error) {
 	c, err := cs.conn(serverID)
 	if err != nil {

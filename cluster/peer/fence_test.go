@@ -31,7 +31,7 @@ func wantFenced(t *testing.T, n *node, want bool) {
 	}
 }
 
-func TestCopyThatIsNotNewerIsToldToStop(t *testing.T) {
+func TestDuplicateProcessWithoutANewerEpochIsFenced(t *testing.T) {
 	for name, epoch := range map[string]uint64{"older epoch": 4, "same epoch": 5} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 type Identity struct {
 	ServerID  string        // name@incarnation
 	Epoch     uint64        // starts of this process on this data directory
-	Process   uint64        // random: a process on a copy of the directory has a different value
+	Process   uint64        // random, to distinguish processes that run on copies of one data directory
 	ClusterID func() string // "" until this node belongs to a cluster
 }
 
@@ -46,7 +46,7 @@ type claim struct {
 	process string
 	to      string // ServerID of the intended recipient
 
-	// The process of that node which the caller accepts; zero if it knows none.
+	// The recipient's process that the caller has accepted; zero if the caller knows none.
 	toEpoch   uint64
 	toProcess string
 }

@@ -80,7 +80,7 @@ func (l *lease) revoke(d time.Duration) {
 	clear(l.acked)
 }
 
-// read returns the lease; until is zero while an older lease may still be valid.
+// read returns the lease. Its expiry time is zero while an older lease may still be valid.
 func (l *lease) read() (term uint64, until time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

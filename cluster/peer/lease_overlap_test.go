@@ -48,7 +48,7 @@ func TestLeasesDoNotOverlapWhenConnectionsAreRefused(t *testing.T) {
 	}
 }
 
-// The second leader passes on its obligation to wait for the lease of the first.
+// The third leader must still wait for the first leader's lease if the second leader was waiting for it.
 func TestLeasesDoNotOverlapWhenAForcedElectionIsFollowedByATransfer(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFirewall()

@@ -106,8 +106,8 @@ func (s survey) best(current string) (relayID string, ok bool) {
 	return "", false
 }
 
-// refused reports whether no path works and the peer's address refuses both this node and a second
-// witness, a relay whose error satisfies agrees.
+// refused reports whether no path works and the peer refuses connections from both this node and a relay. The agrees
+// function decides whether a relay's error counts as a refusal.
 func (s survey) refused(agrees func(error) bool) bool {
 	if _, works := s.best(direct); works || !errors.Is(s[direct], syscall.ECONNREFUSED) {
 		return false

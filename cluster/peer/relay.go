@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	maxTunnels       = 256      // that a node carries at once; more are refused
+	maxTunnels       = 256      // concurrent tunnels through one node; more are refused
 	tunnelChunkBytes = 32 << 10 // maximum data per message
 )
 

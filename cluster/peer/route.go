@@ -22,7 +22,7 @@ type router struct {
 	*conn
 	stableTime  time.Duration // how long the direct path must work before it is used again
 	directSince time.Time     // since when it has passed every probe; zero if the last one failed
-	restored    time.Time     // when it was last taken back into use
+	restored    time.Time     // when the connection last returned to the direct path
 }
 
 // route runs the connection's router until ctx ends.
@@ -32,7 +32,8 @@ func (c *conn) route(ctx context.Context) {
 		var next <-chan time.Time
 		switch {
 		case !c.link.healthy():
-			// A working connection whose link stays down was not admitted, and no other path changes that.
+			// If the connection works but the link stays down, the peer has refused this node. Another path would not
+			// help.
 			if backoff == retryPause || c.link.isUp() || c.grpc.GetState() != connectivity.Ready {
 				r.findPath(ctx)
 			}

@@ -18,14 +18,14 @@ const (
 type recordConn struct {
 	net.Conn
 
-	gather  atomic.Int64 // while not 0, Write collects records, and this is the expected size of all of them
+	gather  atomic.Int64 // expected total size of the records that Write collects; 0 disables collecting
 	pending *[]byte      // collected records
 
 	established bool    // the handshake is complete; an unauthenticated client gets no read-ahead buffer
 	more        bool    // the last read filled its buffer, so more input is probably waiting
-	ahead       *[]byte // the buffer that holds unread
+	ahead       *[]byte // backing buffer of the unread field
 	unread      []byte
-	readErr     error // came with unread, and is returned after it
+	readErr     error // returned once the buffered data has been read
 }
 
 // above returns the connection that gRPC uses, given the TLS connection that has completed its handshake over c.
@@ -84,7 +84,7 @@ type gatheringConn struct {
 	below *recordConn
 }
 
-// Write collects all records but the last, which takes the others to the socket with it. The socket is thus written
+// Write buffers all TLS records but the last, and sends them together with the last one. The socket is thus written
 // only from inside crypto/tls, whose Close interrupts a blocked Write instead of waiting for it.
 func (c *gatheringConn) Write(p []byte) (int, error) {
 	if len(p) <= tlsRecordBytes {

@@ -214,7 +214,7 @@ func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.Raft
 		a := resp.(*raft.RequestPreVoteResponse)
 		return &pb.RaftVoteAnswer{Term: a.Term, Granted: a.Granted}, nil
 	}
-	if r.LeadershipTransfer { // before and after: Raft may be slow to process the request
+	if r.LeadershipTransfer { // delay votes before and after the call, because Raft may process it slowly
 		t.delayVotes()
 		defer t.delayVotes()
 	}

@@ -166,14 +166,14 @@ type branching struct {
 	order   []int // the groups to assign
 	fillers []int // swappable groups without selected queues, which take the slots that are left
 	best    int   // the sum of squares of spread.at
-	steps   int   // left
+	steps   int   // remaining search steps
 
 	trial []int // the node of each group
 	load  []int // load of each node in the trial
 	slots []int // how many more swappable groups each node takes
 }
 
-// assign tries every node for the group at a position of order. remaining counts the queues from there on.
+// assign tries every node for the group at the given position in b.order. remaining counts the queues not assigned yet.
 func (b *branching) assign(position, remaining int) {
 	b.steps--
 	if b.steps < 0 || lowerBound(b.load, remaining) >= b.best {

@@ -28,7 +28,7 @@ func TestEveryNodeDerivesTheSameKeys(t *testing.T) {
 	}
 }
 
-func TestAnotherSecretSharesNothing(t *testing.T) {
+func TestDifferentSecretsDeriveDifferentKeys(t *testing.T) {
 	a, b := newKeys(t, secret), newKeys(t, secret+"!")
 	if bytes.Equal(a.GossipKey(), b.GossipKey()) || a.caKey.Equal(b.caKey) {
 		t.Fatal("two secrets gave a common key")

@@ -28,7 +28,7 @@ type Config struct {
 	Limiter *quota.Limiter
 	Conn    func(serverID string) (*grpc.ClientConn, error)
 	Others  func() []string                  // ServerIDs of the other nodes that may be running
-	Engines func() map[uint64]*leader.Engine // by group; that of the non-durable queues is quota.LocalGroup
+	Engines func() map[uint64]*leader.Engine // by group; non-durable queues use quota.LocalGroup
 	Groups  func() map[uint64]bool           // the replicated queue groups of the cluster
 	Logger  *slog.Logger
 }

@@ -78,7 +78,7 @@ func (i *importer) normalizeUser(f spec.Object) {
 	}
 }
 
-// userRemedy adds to RabbitMQ's terse refusals what to do about them.
+// userRemedy appends a suggested fix to RabbitMQ's terse error texts for users.
 func userRemedy(reason, detail string) string {
 	switch {
 	case detail != "":
@@ -105,7 +105,7 @@ func sameUser(old, u *auth.User, f spec.Object) bool {
 	return bytes.Equal(old.PasswordHash, u.PasswordHash)
 }
 
-// permissionEntries returns the file's permissions, and those inside user entries that they do not replace.
+// permissionEntries returns the file's top-level permissions, plus any inside user entries that are not overridden.
 func (i *importer) permissionEntries() []entry {
 	entries := i.entries("permissions")
 	listed := make(map[[2]string]bool, len(entries))
@@ -138,10 +138,10 @@ func (i *importer) grantee(e entry) (user, vhost string, err error) {
 	return user, vhost, err
 }
 
-// checkRestrictions withholds a permission that would allow more than it did where the file was exported.
+// checkRestrictions withholds a permission that would grant more access here than on the exporting broker.
 func (i *importer) checkRestrictions(user, vhost string) error {
 	const topics = "topic_permissions"
-	// A topic permission that lacks its user or vhost could have been meant for any.
+	// A topic permission without a user or vhost could have been meant for any user or vhost.
 	if i.hasFailed(objectID{topics, vhost, user}, objectID{topics, "", user}, objectID{topics, vhost, ""}, objectID{topics, "", ""}) {
 		return spec.Invalid("withheld, because a topic permission of this user was not imported")
 	}

@@ -151,7 +151,7 @@ func (i *importer) parameter(ctx context.Context, e entry) error {
 	case topology.IsLink(component):
 		return i.deferLink(e)
 	case component == spec.VHostLimitsComponent && !i.hasQueueLimit(i.vhostOf(e)):
-		// A vhost can have more queues than a limit that was set later, and its export then has too.
+		// An export can have more queues than its vhost's limit, if the limit was set after they were declared.
 		i.mu.Lock()
 		defer i.mu.Unlock()
 		i.limits = append(i.limits, e)

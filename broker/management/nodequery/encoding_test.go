@@ -73,7 +73,7 @@ func equal[T any](t *testing.T, got, want T) {
 	}
 }
 
-func TestRequestsMatchTheRelease(t *testing.T) {
+func TestRequestEncodingMatchesTheFirstRelease(t *testing.T) {
 	current := Request{
 		Kind: AdminCommand, Name: "n", Ranges: stats.Ranges{{Count: 1}}, Queues: []queue.ID{2}, Heads: true, Publishers: true,
 		VHosts: []string{"v"}, Limit: 3, Owners: []string{"o"}, After: 4, Lines: 5, Command: "c", Value: "x",
@@ -98,9 +98,9 @@ func (slowHeads) Column(_ context.Context, c observe.Column) map[uint64]leader.C
 	return map[uint64]leader.Column{1: {Values: []leader.Value{{Queue: 7, Value: 70}}, Unread: []queue.ID{8}}}
 }
 
-// A released node asks for changes since a position. It must be told that it gets all values instead,
-// except when it continues reading head messages.
-func TestColumnForReleasedNode(t *testing.T) {
+// A node of an earlier release requests the changes since a position. The response must be marked as complete, except
+// when the node continues reading head messages.
+func TestColumnIsServedToAnOlderNode(t *testing.T) {
 	respond := func(since releasedPositions) releasedResponse {
 		r := Responder{Node: "new", Observer: slowHeads{}, Logger: slog.Default()}
 		req := releasedRequest{About: "column", Name: HeadColumn, Since: map[string]releasedPositions{"new": since}}
@@ -114,8 +114,8 @@ func TestColumnForReleasedNode(t *testing.T) {
 	equal(t, rest.Values[1], releasedValues{[]uint64{8}, []float64{80}})
 }
 
-// A released node lists queues in Again both for unread head messages and for averages that will change.
-func TestColumnFromReleasedNode(t *testing.T) {
+// A node of an earlier release lists queues in Again both for unread head messages and for averages that will change.
+func TestColumnIsReadFromAnOlderNode(t *testing.T) {
 	c := Client{Logger: slog.Default(), Broadcast: func(_ context.Context, raw []byte) [][]byte {
 		changes, values := releasedChanges{Whole: true, Position: 99, Again: []queue.ID{8}}, releasedValues{[]uint64{7}, []float64{70}}
 		if since, ok := decoded[releasedRequest](t, raw).Since["old"]; ok {

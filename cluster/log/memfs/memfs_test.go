@@ -51,7 +51,7 @@ func TestCrashLosesWhatWasNotSynced(t *testing.T) {
 	}
 }
 
-func TestCrashLosesNamesInOrder(t *testing.T) {
+func TestCrashKeepsAPrefixOfDirectoryChanges(t *testing.T) {
 	seen := map[int]int{}
 	for seed := range uint64(100) {
 		d := New(seed)

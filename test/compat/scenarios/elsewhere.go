@@ -62,7 +62,7 @@ func Elsewhere() map[string][]string {
 		"L2":  {"cluster/edge TestPublishBlocksAtTheUnconfirmedLimit", "broker/protocol/amqp091 TestUnreadResponsesAreBounded"},
 		"L4":  {"cluster/edge TestPublishBlocksAtTheUnconfirmedLimit", "cluster/log TestCacheStaysInItsBudget"},
 		"L6":  {"test/proof minority", "test/sim TestMinority"},
-		"N1":  {"broker/leader TestAStreamIsReadAndKept", "broker/leader TestRetention"},
+		"N1":  {"broker/leader TestReadingAStreamRemovesNoMessages", "broker/leader TestRetention"},
 		"O12": {"test/dashboards TestEverySelectorFindsSeries", "broker/management TestUnauthenticatedHealthChecks", "test/cluster TestProbesFollowTheNode"},
 		"N3":  {"broker/leader TestAFilteredReaderSkipsInBoundedPasses", "test/sim TestFilteredStreamConsumersOutliveTheLeader"},
 		"N5":  {"test/sim TestStreamsOutliveTheirLeader"},

@@ -24,9 +24,10 @@ func Cost(m *queue.Message) int64 {
 
 // Sink is the engine's side of one Consumer. It turns decisions into events for the edge.
 type Sink interface {
-	// Append adds d to the next event. If d is the first, about more deliveries will follow.
+	// Append adds d to the next event. If d is the first delivery, the more argument estimates how many will follow.
 	Append(d Delivery, more int)
-	// Send sends that event. If the lease was lost, it takes the deliveries back and returns false.
+	// Send sends the event that Append has built. If the lease was lost, it takes the deliveries back and returns
+	// false.
 	Send() bool
 	// SendRead is Send for a reader, which needs no lease. It also sends the position, unless that is 0.
 	SendRead(position uint64)
@@ -58,7 +59,7 @@ type Consumer struct {
 	Messages int   // message credit
 	Bytes    int64 // byte credit
 	Active   bool  // false if it only holds messages
-	Withheld bool  // a deferred delivery was taken back, so those behind it must be too; see Traits.StrictOrder
+	Withheld bool  // a deferred delivery was withdrawn, so later ones must be too; see Traits.StrictOrder
 
 	standby bool  // another consumer is the single active one
 	inRound bool  // it is in Env.round

@@ -5,7 +5,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// dispatcher is one way of delivering messages. It owns the state that it needs beyond the tracker's.
+// dispatcher is a delivery strategy. It owns any state that the tracker does not provide.
 type dispatcher interface {
 	tracker.Observer
 	traits() Traits
@@ -21,7 +21,7 @@ type dispatcher interface {
 	get(c *Consumer) (Delivery, outcome)
 	// backlog estimates how many more messages are available to c.
 	backlog(c *Consumer) uint64
-	// caughtUp reports whether the last pass gave c, which has message credit left, every message that it can have.
+	// caughtUp reports whether the last pass delivered every message available to c. c must have message credit left.
 	caughtUp(c *Consumer) bool
 	// awaitsCommit reports whether deliveries must wait for the commit of the control batch.
 	awaitsCommit() bool

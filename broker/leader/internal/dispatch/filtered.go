@@ -26,8 +26,9 @@ func (f filtered) caughtUp(c *Consumer) bool {
 	return f.plain.caughtUp(c) && (c.view == nil || !c.view.scanning)
 }
 
-// view is a filtered consumer's own position in a queue. Each message up to cursor is in pending, was not
-// selected, or was taken when the view reached it. A taken message is added to pending when it is ready again.
+// view is a filtered consumer's own position in a queue. Each message up to the cursor is in the pending set, did not
+// match the filter, or was not ready when the view reached it. Such a message joins the pending set when it becomes
+// ready again.
 type view struct {
 	filter *filter.Filter
 
@@ -61,7 +62,7 @@ func (q *Queue) openView(c, old *Consumer) error {
 	return nil
 }
 
-// Ready shows a message that is ready again to the filtered consumers that have passed it.
+// Ready offers a requeued message to the filtered consumers whose cursors are already past it.
 func (f filtered) Ready(seq uint64, priority uint8) {
 	q := f.q
 	for _, c := range q.consumers {

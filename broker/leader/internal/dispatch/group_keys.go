@@ -25,11 +25,11 @@ type keyState struct {
 	held     int
 	owner    *keyOwner
 	since    time.Time // when the owner got the key
-	yielding bool      // the owner gets no more of it, so that it becomes free for another consumer
+	yielding bool      // deliveries to the owner are paused, so that another consumer can take the key
 
 	heap  *keyHeap    // where it waits for delivery; nil if it cannot be delivered now
 	index int         // the position in heap
-	order tracker.Key // the position of its first parked message; lower until that message's priority has been looked up
+	order tracker.Key // position of the first parked message; a lower bound until its priority is known
 }
 
 // keyOwner is a subscription's share of the keys.
@@ -38,7 +38,7 @@ type keyOwner struct {
 	keys     int
 	yielding int     // how many of its keys are yielding
 	ready    keyHeap // its keys that have parked messages
-	served   uint64  // when it last got a message, by keyTable.deliveries
+	served   uint64  // value of keyTable.deliveries at the owner's last delivery
 }
 
 // keyTable records which consumer owns each key, and which messages wait. It knows nothing of the log.
@@ -115,7 +115,7 @@ func (t *keyTable) hold(k *keyState, seq uint64, o *keyOwner, now time.Time) {
 	t.unpark(k, seq)
 }
 
-// release records that seq is neither held nor on its way back: it has left the queue, or is ready again.
+// release records that seq is no longer held or being requeued: it has left the queue, or is ready again.
 func (t *keyTable) release(seq uint64) {
 	if k := t.held[seq]; k != nil {
 		delete(t.held, seq)
@@ -151,7 +151,7 @@ func (t *keyTable) unparkAll() {
 	}
 }
 
-// place puts k into the heap that its state calls for, or forgets it.
+// place moves k to the heap that matches its state, or removes k if it is unused.
 func (t *keyTable) place(k *keyState) {
 	k.unlist()
 	switch {

@@ -140,7 +140,7 @@ func (g *grouped) Released(seq uint64) { g.release(seq) }
 func (g *grouped) Ready(seq uint64, priority uint8) {
 	g.Returning(seq)
 	g.release(seq)
-	if g.q.filters > 0 { // they are not canceled yet, and stay if groups are turned off first
+	if g.q.filters > 0 { // filtered consumers not canceled yet; they stay if groups are turned off first
 		filtered{g.plain}.Ready(seq, priority)
 	}
 }
@@ -162,7 +162,7 @@ func (g *grouped) Discarding(f control.Fate, it queue.Item) {
 // Committed releases the messages of a committed settlement.
 func (g *grouped) Committed(s *control.Settlement) {
 	if s.Fate == control.Expired || s.Fate == control.Dropped {
-		g.dropping = max(g.dropping-s.Count, 0) // some may be older than g
+		g.dropping = max(g.dropping-s.Count, 0) // some drops may predate this dispatcher
 	}
 	for seq := range seqs.All(s.Ranges) {
 		g.release(seq)

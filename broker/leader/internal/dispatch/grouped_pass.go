@@ -90,8 +90,8 @@ func (g *grouped) get(c *Consumer) (d Delivery, _ outcome) {
 	return d, empty
 }
 
-// next delivers the first message that one of takers may have into d, and returns that consumer. It returns
-// nil if there is no such message, or if the pass must end before one is found.
+// next stores in d the first message that any of the takers may receive, and returns that consumer. It returns nil if
+// there is no such message, or if the pass must end before one is found.
 func (g *grouped) next(takers []*keyOwner, d *Delivery) *keyOwner {
 	q := g.q
 	for q.env.Loop.Err() == nil {
@@ -135,8 +135,8 @@ func (g *grouped) next(takers []*keyOwner, d *Delivery) *keyOwner {
 	return nil
 }
 
-// firstKey returns the key whose parked message comes first among those that takers may have, and the consumer to
-// get it. A free key goes to idlest: the consumer of the highest priority with the fewest keys, in turn among equals.
+// firstKey returns the key with the earliest parked message that any of the takers may receive, and its recipient. An
+// unowned key goes to the idlest consumer: highest priority, then fewest keys, then round robin.
 func (g *grouped) firstKey(takers []*keyOwner) (k *keyState, to, idlest *keyOwner) {
 	idlest = takers[0]
 	for _, o := range takers {
@@ -173,8 +173,8 @@ func (g *grouped) firstParked(k *keyState) (queue.Item, bool) {
 	return it, false
 }
 
-// scanNext reads the message after the cursor. If one of takers may have it at once, scanNext delivers it into d
-// and returns that consumer, so that the message is read only once. Otherwise it parks the message.
+// scanNext reads the message after the cursor. If one of the takers may receive it now, scanNext stores it in d and
+// returns that consumer, so that the message is read only once. Otherwise it parks the message.
 func (g *grouped) scanNext(takers []*keyOwner, idlest *keyOwner, d *Delivery) *keyOwner {
 	q := g.q
 	it, ok := q.env.Store.After(q.id, g.cursor)
@@ -211,7 +211,7 @@ func (g *grouped) scanNext(takers []*keyOwner, idlest *keyOwner, d *Delivery) *k
 	return nil
 }
 
-// takerOf returns the one of takers that may have a new message of k now, or nil.
+// takerOf returns the taker that may receive a new message with key k now, or nil.
 func takerOf(k *keyState, takers []*keyOwner, idlest *keyOwner) *keyOwner {
 	switch {
 	case !k.parked.Empty() || k.yielding:

@@ -111,7 +111,7 @@ func (q *Queue) Add(c *Consumer) {
 	}
 }
 
-// Cancel ends the deliveries to c. It keeps its unacknowledged messages.
+// Cancel stops deliveries to c. The consumer keeps its unacknowledged messages.
 func (q *Queue) Cancel(c *Consumer) {
 	c.Active = false
 	q.browsers = slices.DeleteFunc(q.browsers, func(o *Consumer) bool { return o == c })

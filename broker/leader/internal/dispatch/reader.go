@@ -25,7 +25,7 @@ const (
 type reader struct {
 	next       uint64         // the sequence number to read next
 	filter     *filter.Filter // nil: all messages
-	unreported int            // the work spent on messages that the edge does not know to be skipped
+	unreported int            // work spent on skipped messages since the edge was last sent the position
 }
 
 // Position returns the sequence number that a reader gets next, or 0 for other consumers.
@@ -125,7 +125,7 @@ func (q *Queue) read(c *Consumer) (work int) {
 	return work
 }
 
-// skip moves c past a message that it does not get, and returns the work that it is given.
+// skip moves c past a message without delivering it, and returns the work argument unchanged.
 func (c *Consumer) skip(it *queue.Item, work int) int {
 	c.next = it.Seq + 1
 	c.unreported += work

@@ -28,7 +28,7 @@ func (b *scanBudget) skip(size int) {
 	b.bytes -= size
 }
 
-// scanLag records for how long the passes over a queue have ended before its waiting consumers had seen everything.
+// scanLag tracks how long a queue's scan has been behind, so that waiting consumers have not seen every message.
 type scanLag struct {
 	since     int64 // Unix nanoseconds; 0 if the previous pass was complete
 	continues bool  // the latest pass was not complete

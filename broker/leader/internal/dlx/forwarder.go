@@ -98,7 +98,7 @@ type attempt struct {
 	silent  []retryTarget // targets whose response is overdue
 	aside   bool          // sent, but no longer counted as in flight because a response is overdue
 	hops    uint8
-	outcome queue.Counter // if the last send succeeds
+	outcome queue.Counter // counted if the last send succeeds
 	tries   int
 	due     time.Time
 }
@@ -121,7 +121,7 @@ func (f *Forwarder) Reconfigure(before *queue.Settings) {
 	}
 }
 
-// BeginMove stops forwarding a message while an operator moves or drops it. It returns false if one already does.
+// BeginMove stops forwarding a message while an operator moves or drops it. It returns false if a move is in progress.
 func (f *Forwarder) BeginMove(number uint64) bool {
 	if _, moving := f.moving[number]; moving {
 		return false

@@ -33,7 +33,7 @@ type Loop struct {
 	touched []queue.ID
 }
 
-// New returns a loop that already accepts work. Fail does not log the expected error.
+// New returns a loop that accepts work immediately. The expected argument is an error that Fail does not log.
 func New(logger *slog.Logger, expected error) *Loop {
 	return &Loop{Logger: logger, expected: expected, ready: make(chan struct{}, 1), closed: make(chan struct{})}
 }

@@ -102,7 +102,7 @@ func (r *Releaser) ReleaseDue() {
 	})
 }
 
-// released follows a batch. Its queues wait for their next due times, or line up again behind the others.
+// released runs after a batch completes. Its queues wait for their next due times, or move to the back of the due list.
 func (r *Releaser) released(b *releaseBatch, answers []queue.Answer, err error) {
 	if err != nil {
 		r.loop.Fail(err)

@@ -26,10 +26,10 @@ type restoreHold struct {
 	loaded uint64
 }
 
-// stalledRestores has the progress at which each queue's hold has ended.
+// stalledRestores maps each queue to its restore progress at the time when its hold expired.
 type stalledRestores map[queue.ID]uint64
 
-// holds reports whether a queue with the given result of PartlyLoaded must keep its due messages.
+// holds reports whether a queue must hold back its due messages, given its restore progress from PartlyLoaded.
 func (s stalledRestores) holds(id queue.ID, loaded uint64) bool {
 	return loaded != 0 && s[id] != loaded
 }
@@ -82,7 +82,7 @@ func (r *restoreHolds) forget(id queue.ID) {
 	}
 }
 
-// Restoring reports whether a queue with the given result of PartlyLoaded must keep its due messages.
+// Restoring reports whether a queue must hold back its due messages, given its restore progress from PartlyLoaded.
 func (r *Releaser) Restoring(id queue.ID, loaded uint64) bool {
 	return r.restores.stalled.holds(id, loaded)
 }

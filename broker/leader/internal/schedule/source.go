@@ -80,7 +80,7 @@ func Detached(m queue.Message) queue.Message {
 	return m
 }
 
-// Earliest lists up to limit messages that follow after, in the order of their due times.
+// Earliest lists up to limit messages after the given position, ordered by due time.
 func (s Source) Earliest(after queue.ScheduleKey, limit int) (list []queue.ScheduledItem) {
 	if !s.Delayed {
 		s.withQueue(func(sq *queue.Queue) { list = sq.EarliestScheduled(after, math.MaxInt64, limit) })
@@ -123,7 +123,7 @@ type Search struct {
 	bytes   int             // the total size of Copies
 }
 
-// Run searches r for messageID, or takes only r.First if that is empty. It returns the numbers that it has not searched.
+// Run searches r for messageID. An empty messageID selects only r.First. Run returns the range left to search.
 func (s *Search) Run(messageID string, r queue.Range) (rest queue.Range, err error) {
 	end := time.Now().Add(changeSearchTime)
 	for r.First <= r.Last {

@@ -19,7 +19,7 @@ type Log interface {
 type Reader struct {
 	log    Log
 	loop   *loop.Loop
-	locked func(*queue.State) // run, bound once
+	locked func(*queue.State) // the run method, bound once to avoid allocations
 
 	queue queue.ID
 	visit func(*queue.Queue) // nil for Lookup and After

@@ -122,9 +122,9 @@ func (m *Mark) clearUnacked() {
 
 // FinalMark returns the lowest mark that lets the next leader flag every message that a client may have seen.
 //
-// Deliveries out of order leave messages below Mark.delivered that were never sent. The mark can exclude those above the
-// last delivery whose outcome the log may lack, because a settled message is gone and a requeued one has its own
-// count. Settlements that are not proposed yet are in the same entry as the Mark.
+// Out-of-order delivery leaves unsent messages below Mark.delivered. The mark only has to cover deliveries whose
+// outcome may be missing from the log, because a settled message is gone and a requeued one is flagged by its requeue
+// count. Settlements that are not proposed yet go into the same entry as the Mark.
 func (q *Queue) FinalMark() uint64 {
 	if q.Mark.overtaken == 0 || q.Mark.overtaken < q.Mark.delivered {
 		return q.Mark.delivered

@@ -42,10 +42,10 @@ func (q *Queue) EndMove(it queue.Item, arrived bool) bool {
 // Moving reports whether any message is being moved.
 func (q *Queue) Moving() bool { return q.aside != nil && q.aside.count > 0 }
 
-// BeginReplace takes a ready message that the caller replaces with a copy in a log entry of its own.
+// BeginReplace takes a ready message, which the caller will replace with a copy in a separate log entry.
 func (q *Queue) BeginReplace(seq uint64) { q.gone[seq] = false }
 
-// EndReplace follows the commit of that entry, which has removed the given number of originals.
+// EndReplace is called when the replacements are committed, with the number of original messages that were removed.
 func (q *Queue) EndReplace(originals []uint64, removed uint64) {
 	for _, seq := range originals {
 		delete(q.gone, seq)

@@ -40,7 +40,7 @@ type Observer interface {
 	Claiming(by *Holder, it queue.Item) bool
 	// Returning is called when a holder gives a message back, before that is committed.
 	Returning(seq uint64)
-	// Released follows Returning if no commit will, because no client has seen the message.
+	// Released is called after Returning if the requeue needs no commit, because no client has seen the message.
 	Released(seq uint64)
 	// Ready is called when a taken message is ready again.
 	Ready(seq uint64, priority uint8)

@@ -154,7 +154,7 @@ type search struct {
 	it      queue.Item
 	ok      bool
 	expired []queue.Item
-	run     func(*queue.Queue) // in, bound once
+	run     func(*queue.Queue) // the search.in method, bound once to avoid allocations
 }
 
 // TakeNext finds the next ready message, and expires the overdue ones before it. If the mark covers the message, it is

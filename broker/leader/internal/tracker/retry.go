@@ -103,7 +103,7 @@ func (q *Queue) EndDelays() {
 	}
 }
 
-// dropSettledRetries follows a purge, which also removes the messages whose delay began while it was in flight.
+// dropSettledRetries runs after a purge. A purge also removes messages whose delay began while the purge was in flight.
 func (q *Queue) dropSettledRetries() {
 	r := &q.retries
 	r.due.Keep(func(next retry) bool {

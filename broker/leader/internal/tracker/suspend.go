@@ -44,7 +44,7 @@ func (q *Queue) ResumeExpiry() {
 // BeginRevision keeps messages from expiring while a change of the settings is in flight.
 func (q *Queue) BeginRevision() { q.expiry.revising++ }
 
-// EndRevision follows the commit of that change.
+// EndRevision is called when the settings change from BeginRevision is committed.
 func (q *Queue) EndRevision() {
 	q.expiry.revising--
 	q.expiry.restart()

@@ -31,7 +31,7 @@ type recovery struct {
 	running map[queue.TxID]struct{}  // the transactions that a call is working on
 	decided map[queue.TxID]time.Time // when each decision was first seen
 	swept   time.Time
-	seen    map[queue.Session]queue.Range // the remembered results at that time
+	seen    map[queue.Session]queue.Range // the transaction results present at the last forgetOldResults
 }
 
 // Start takes over the transactions in the log. It runs before the engine handles any request.

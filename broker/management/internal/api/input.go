@@ -94,7 +94,8 @@ func (x *Endpoint) readParameter(name, value string) (standard, reason string) {
 	return value, ""
 }
 
-// narrowingFields ask a route to do less. RabbitMQ's routes ignore other unknown fields, which its UI sends.
+// narrowingFields restrict the scope of an operation. RabbitMQ's routes ignore other unknown fields, which its UI
+// sends.
 var narrowingFields = []string{"dry_run", "dry-run", "dryRun", "filter", "numbers"}
 
 // checkBody checks the body of a DELETE, or one that selects what to act on. It leaves the body for the

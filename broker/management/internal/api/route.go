@@ -51,12 +51,13 @@ const (
 	LoggingIn                 // the credentials are in the body, and the handler checks them
 	Management                // any tag of the HTTP API
 	Policymaker
-	Owner // being the user in the path; otherwise monitoring to read and administrator to delete
+	Owner // the user in the path; other users need monitoring to read and administrator to delete
 	Monitoring
 	Administrator
 )
 
-// vhostCheck is the access to the virtual host in its path that a route requires. The zero value is invalid for such a path.
+// vhostCheck is the access that a route requires to the virtual host in its path. Such a route must set a nonzero
+// value.
 type vhostCheck int
 
 // The values of Route.VHost.
@@ -64,7 +65,7 @@ const (
 	VHostAccess    vhostCheck = iota + 1 // the caller needs access to the virtual host
 	VHostOrMonitor                       // the caller needs access or the monitoring tag
 	VHostOrEmpty                         // a caller without access gets an empty list, as from RabbitMQ's list of shovels
-	AnyVHost                             // no check: the route shows nothing that its variant for all virtual hosts hides
+	AnyVHost                             // no check: the route reveals no more than its variant for all virtual hosts
 )
 
 func (e *Endpoint) validate() error {

@@ -28,7 +28,7 @@ func (s *Gate) checkNames(r *http.Request, c *Caller, p Params) (reason string) 
 	}
 	for _, key := range keys {
 		name := p[key]
-		if !strings.ContainsRune(name, utf8.RuneError) { // which also finds invalid bytes
+		if !strings.ContainsRune(name, utf8.RuneError) { // ContainsRune also matches invalid bytes
 			continue
 		}
 		var stored []string

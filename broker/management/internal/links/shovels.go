@@ -28,7 +28,7 @@ func (s *API) shovels(ctx context.Context, p api.Params) []map[string]any {
 	return list
 }
 
-// showShovel returns a status in RabbitMQ's shape. Unlike RabbitMQ, it names the ends in every state.
+// showShovel returns a status in RabbitMQ's format. Unlike RabbitMQ, it always includes the source and destination.
 func showShovel(status *worker.Status) map[string]any {
 	j := map[string]any{
 		"name": status.Key.Name, "vhost": status.Key.VHost, "type": "dynamic", "node": status.Node,

@@ -32,7 +32,7 @@ type scheduledPage struct {
 	Next     *string            `json:"next"` // the value of after for the next page; null on the last page
 }
 
-// scheduleQueue is messageQueue for requests that a leader running an older release cannot serve.
+// scheduleQueue is like messageQueue, for requests that leaders of older releases cannot serve.
 func (s *Browser) scheduleQueue(r *http.Request, p api.Params) (q topology.Queue, err error) {
 	if q, err = s.messageQueue(r, p); err != nil {
 		return q, err

@@ -59,7 +59,7 @@ func (b bindingDefinition) exact() any {
 	}{b, exactArguments{Typed: definitions.TypedArguments(b.stored.Arguments)}}
 }
 
-// Exact converts an export. It needs no lock, because the topology never changes a stored value.
+// Exact converts an export to the exact format. It needs no lock, because stored topology values are immutable.
 func (d DefinitionsJSON) Exact() exactDefinitions {
 	bindings := slices.Clone(d.Bindings)
 	slices.SortStableFunc(bindings, func(a, b bindingDefinition) int {
