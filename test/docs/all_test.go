@@ -79,8 +79,8 @@ func exists(shownBy, tests string) bool {
 		}
 	}
 	if proof := demo.FindStringSubmatch(shownBy); proof != nil {
-		_, err := os.Stat(filepath.Join(root, "test/proof", proof[1]+".go"))
-		return err == nil
+		list, err := os.ReadFile(filepath.Join(root, "test/proof/main.go"))
+		return err == nil && strings.Contains(string(list), `{"`+proof[1]+`", `)
 	}
 	if path := folder.FindString(shownBy); path != "" {
 		_, err := os.Stat(filepath.Join(root, path))
