@@ -14,7 +14,7 @@ type moment struct {
 
 	accounting *accounting // nil: nothing is counted
 
-	admitted     bool // the messages already have their room, so no limit refuses them
+	admitted     bool // capacity is already reserved, so no limit refuses the messages
 	refusesMoved bool // see State.refusesMoved
 }
 
@@ -35,7 +35,7 @@ func (q *Queue) publish(m moment, l *load, out *outcome) {
 	q.take(m, l, 0, s.Count, s.Bytes)
 }
 
-// take stores the messages from place i up to place j of a section.
+// take stores messages [i, j) of a section.
 func (q *Queue) take(m moment, l *load, i, j uint32, bytes uint64) {
 	q.account(m, CountStored, uint64(j-i))
 	if l.section.Scheduled && !q.defersDueTimes() {

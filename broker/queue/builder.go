@@ -217,7 +217,7 @@ func (b *Builder) AddFrom(batch []byte, keep func(ordinal uint32, m *Message) bo
 	return nil
 }
 
-// AddEncoded is like Add for a result of EncodedMessage. Like AddFrom, it keeps what reading a message omits.
+// AddEncoded is like Add for a result of EncodedMessage. Like AddFrom, it keeps the stamp and the duplicate check.
 func (b *Builder) AddEncoded(to []ID, encoded []byte) error {
 	var raw rawMessage
 	if !raw.parse(encoded) || raw.end != len(encoded) {

@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// captured is a Capture with what its queue held at that time.
+// captured pairs a Capture with the queue's contents at the time it was taken.
 type captured struct {
 	*Capture
 	queued    []Item

@@ -66,7 +66,7 @@ func (q *Queue) isDuplicate(m moment, l *load, i uint32) bool {
 	return duplicate
 }
 
-// recordStored follows isDuplicate if the queue accepts the message. A refused message is not recorded.
+// recordStored is called after isDuplicate if the queue accepts the message. A refused message is not recorded.
 func (q *Queue) recordStored(m moment, l *load, i uint32) {
 	if l.stamps != nil && l.stamps[i] != nil {
 		q.producers.record(l.stamps[i])

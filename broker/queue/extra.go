@@ -20,7 +20,7 @@ type details struct {
 	ttls       column[uint64] // nanoseconds + 1; 0: none
 	priorities column[uint16] // encoded by Message.encodedPriority
 	sizes      column[uint32] // body sizes, kept when the run's total is not precise enough
-	owner      uint64         // an Owner, of all messages of the run
+	owner      uint64         // the Owner of all messages in the run
 }
 
 // death records why and when the messages of a run were dead-lettered.

@@ -22,7 +22,7 @@ type digest [16]byte
 // messageID holds the parts of a message that deduplication uses.
 type messageID struct {
 	digest digest
-	ttl    uint32 // milliseconds; 0: the window's
+	ttl    uint32 // milliseconds; 0: use the window's TTL
 	found  bool
 }
 

@@ -113,7 +113,7 @@ func (ms *modifications) settle(r Range, deadLettered bool) {
 	}
 }
 
-// removeDeadModifications precedes the removal of the pending dead letters whose numbers are in r.
+// removeDeadModifications drops the modifications of the pending dead letters in r. Call it before removing them.
 func (q *Queue) removeDeadModifications(r Range) {
 	if q.modified.bySeq == nil {
 		return
@@ -206,7 +206,7 @@ func (ms *modifications) append(dst []byte) []byte {
 	return dst
 }
 
-// restoreModifications follows the restore of the queue's messages.
+// restoreModifications decodes a queue's modifications. Its messages must already be restored.
 func (q *Queue) restoreModifications(r *reader) error {
 	const least = 4
 	seq := uint64(0)

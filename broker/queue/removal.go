@@ -103,7 +103,7 @@ func WithoutReason(c Command) Command {
 	return c
 }
 
-// counter returns the counter of a kind that never dead-letters.
+// counter returns the ledger counter for a SettleKind that never dead-letters.
 func (k SettleKind) counter() Counter {
 	switch k {
 	case Skip:

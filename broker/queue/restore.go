@@ -16,8 +16,8 @@ type Restore struct {
 	Queue  ID
 	Backup uint64 // identifies the backup; not 0
 	From   uint64 // how many of the queue's messages precede this command in the backup
-	// Next, unless it is 0, preserves sequence numbers and is the first one after those of the backup. The queue
-	// then rejects publishes until the restore is complete, because they would take the numbers of restored messages.
+	// A nonzero Next preserves sequence numbers, and is the first number after those in the backup. The queue then
+	// rejects publishes until the restore is complete, because they would take the numbers of restored messages.
 	Next  uint64
 	Last  bool          // the restore is complete with this command
 	Spans []RestoreSpan // cover the section, in order
@@ -30,14 +30,14 @@ type RestoreSpan struct {
 	Count    uint32
 	Returned uint32
 	Failed   uint32
-	Reason   Reason // not 0: they are pending dead letters
-	// Delivered says that they may have been delivered although they were never requeued. Such messages are at the
-	// head of their queue.
+	Reason   Reason // nonzero for pending dead letters
+	// Delivered means that the messages may have been delivered although they were never requeued. Such messages are at
+	// the head of their queue.
 	Delivered bool
 	Seq       uint64 // the first message's number, if Restore.Next is set and they are neither scheduled nor dead
 	At        int64  // when they were enqueued, in Unix nanoseconds
 	Died      int64  // dead-lettering time, in Unix nanoseconds
-	Due       int64  // not 0: they are scheduled for this time, in Unix milliseconds
+	Due       int64  // due time of scheduled messages, in Unix milliseconds; otherwise 0
 }
 
 // MaxRestoredSeq is the highest sequence number that a Restore may name.
@@ -171,7 +171,7 @@ func (q *Queue) loadQueued(m moment, span *RestoreSpan, l *load, i, j uint32) {
 	})
 }
 
-// fill sets the places from i up to j in a column of n messages.
+// fill sets elements [i, j) in a column of n messages.
 func (c column[T]) fill(n, i, j uint32, v T) column[T] {
 	for c = c.each(n); i < j; i++ {
 		c[i] = v

@@ -49,7 +49,7 @@ func (s RestoreSpan) continuesWith(next RestoreSpan) bool {
 	return s == next
 }
 
-// Bytes is about how long the batch would be if it were sealed now.
+// Bytes returns the approximate size of the batch if it were sealed now.
 func (b *RestoreBuilder) Bytes() int {
 	return b.messages.Bytes() + restoreSpanBytes*len(b.command.Spans)
 }

@@ -13,7 +13,7 @@ import (
 // message, so a search skips most pages.
 type schedule struct {
 	pages    []schedulePage // no page is empty
-	last     uint64         // the number given last. It is never given again, so a schedule outlives its messages
+	last     uint64         // the last number assigned; numbers are never reused, so an empty schedule is kept
 	messages uint64
 	bytes    uint64 // total body size
 	owners   *list  // the messages that have an Owner, by number; nil if there are none
@@ -122,7 +122,7 @@ func (s *schedule) edit(r Range, change func(p *schedulePage, i, j int)) (n uint
 	return n
 }
 
-// repack follows a change of pages[from:to]. It frees unused memory, and merges pages that have become short.
+// repack frees unused memory and merges short pages after pages[from:to] have changed.
 func (s *schedule) repack(from, to int) {
 	kept := from
 	for _, p := range s.pages[from:to] {
@@ -187,7 +187,7 @@ func (q *Queue) scheduleOrAppend(m moment, l *load, i, j uint32) {
 	})
 }
 
-// addScheduled adds the message at place k of a section that was read to the schedule.
+// addScheduled adds message k of a decoded section to the schedule.
 func (q *Queue) addScheduled(m moment, l *load, k uint32, tag dueTag) {
 	if q.schedule == nil {
 		q.schedule = new(schedule)
@@ -198,8 +198,8 @@ func (q *Queue) addScheduled(m moment, l *load, k uint32, tag dueTag) {
 	s.recordOwner(m, l.section.First+k, l.sizes.get(k), l.readOwners().get(k))
 }
 
-// appendUnless appends the messages from place i up to place j of a section that was read, except those for which
-// skip returns true. skip is called once for each message, in order.
+// appendUnless appends messages [i, j) of a decoded section, except those for which skip returns true. skip is called
+// once for each message, in order.
 func (q *Queue) appendUnless(m moment, l *load, i, j uint32, skip func(place uint32) bool) {
 	bytes := uint64(0)
 	for k := i; k <= j; k++ {

@@ -68,7 +68,7 @@ type scheduleCommand interface {
 	leveled
 	queue() ID
 	appendKind(dst []byte) []byte
-	// applyTo returns how many messages the command concerned.
+	// applyTo returns the number of messages that the command affected.
 	applyTo(q *Queue, m moment, l *load) uint64
 }
 

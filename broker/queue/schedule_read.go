@@ -64,8 +64,8 @@ func (q *Queue) LookupScheduled(number uint64) (it ScheduledItem, ok bool) {
 	return it, false
 }
 
-// EarliestScheduled lists, in order, the first limit messages that come after a key and are due by a time. It reads
-// about limit pages, and those that have a message up to after.
+// EarliestScheduled lists, in order, up to limit messages that sort after the given key and are due by the given time.
+// It reads about limit pages, plus any page with a message at or before that key.
 func (q *Queue) EarliestScheduled(after ScheduleKey, dueBy int64, limit int) []ScheduledItem {
 	if q.schedule == nil || limit <= 0 {
 		return nil
@@ -149,7 +149,7 @@ func (q *Queue) FindScheduled(messageID string, r Range, scan, limit int) (found
 	return found, done
 }
 
-// stretchFrom returns the first record of an entry from first on, for LiveEntries. The receiver may be nil.
+// stretchFrom finds the first record whose entry index is at least first, for LiveEntries. The receiver may be nil.
 func (s *schedule) stretchFrom(first uint64) (stretch, bool) {
 	if s == nil {
 		return stretch{}, false

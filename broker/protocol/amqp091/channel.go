@@ -20,7 +20,7 @@ type channel struct {
 	closing    bool // channel.close was sent, and frames are discarded until close-ok
 	blameless  bool // the application did not cause the error that closes the channel
 	content    content
-	lastQueue  string // declared last; an empty queue name refers to it
+	lastQueue  string // the most recently declared queue; an empty queue name refers to it
 	confirmTag uint64 // tag of the last publish in confirm mode
 	tx         *transaction
 
@@ -29,7 +29,7 @@ type channel struct {
 
 	// Guarded by the outbox.
 	mode          mode // written only by the reader, which may read it without the lock
-	shut          bool // only its close or close-ok is still sent
+	shut          bool // nothing but channel.close or close-ok may be sent
 	paused        bool // by channel.flow
 	tag           uint64
 	unacked       unacked.List[subscription]
@@ -138,7 +138,7 @@ func (ch *channel) basicMethod(ctx context.Context, m wire.Method) error {
 		return ch.get(ctx, m)
 	case *wire.BasicReject: // a requeue counts against the delivery limit
 		return ch.settle(m.DeliveryTag, false, ch.rejectUnless(m.Requeue, leader.Fail))
-	case *wire.BasicNack: // a requeue does not
+	case *wire.BasicNack: // a requeue does not count against the delivery limit
 		return ch.settle(m.DeliveryTag, m.Multiple, ch.rejectUnless(m.Requeue, leader.Requeue))
 	case *wire.BasicRecover:
 		ch.send(&wire.BasicRecoverOk{}) // before the redeliveries, as in RabbitMQ

@@ -17,12 +17,12 @@ type Config struct {
 	Version     string // default "4.2.0"
 	Platform    string // default "Go"
 	Information string // default "Warren"
-	ClusterName string // until an operator names the cluster: "warren"
+	ClusterName string // used until an operator names the cluster; default "warren"
 
 	ChannelMax      uint16        // default 2047
 	FrameMax        uint32        // default 131072
-	InitialFrameMax uint32        // before connection.tune: 8192
-	Heartbeat       time.Duration // proposed to clients: 60 s; negative: none
+	InitialFrameMax uint32        // limit before connection.tune; default 8192
+	Heartbeat       time.Duration // proposed to clients; default 60 s; negative: none
 	Prefetch        int           // default for channels without basic.qos; 0: no limit
 
 	CloseTimeout    time.Duration // how long to wait for connection.close-ok; default 30 s

@@ -28,7 +28,7 @@ type conn struct {
 
 	channels    map[uint16]*channel
 	closeOks    pendingCloseOks
-	settling    []*subscription   // have settlements that are not passed on yet
+	settling    []*subscription   // subscriptions with unflushed settlements
 	earlier     []settlement      // settlements from before the client changed the outcome
 	publication *core.Publication // scratch; nil until the first publish
 	grants      []grant           // scratch
@@ -48,7 +48,7 @@ type conn struct {
 	cancel     context.CancelFunc // ends whatever the reader waits for
 	written    chan struct{}      // closed when the writer has ended; nil in the handshake
 	brokerEnds atomic.Bool        // the broker closes the connection, through no fault of the client
-	lost       atomic.Bool        // the socket failed before that
+	lost       atomic.Bool        // the socket failed before the broker began to close
 	closing    atomic.Int64       // the read deadline once connection.close was sent, in Unix nanoseconds
 }
 
@@ -84,7 +84,7 @@ func (c *conn) write() {
 	}
 }
 
-// Blocked tells the client of an alarm, if it understands that.
+// Blocked sends connection.blocked or connection.unblocked, if the client supports them.
 func (c *conn) Blocked(reason string) {
 	switch {
 	case !c.blockedNotify:

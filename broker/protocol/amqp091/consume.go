@@ -110,7 +110,7 @@ func (ch *channel) start(k *consumer, sub core.Subscription, noWait bool) {
 	ch.releaseIfDone(&k.subscription)
 }
 
-// returnUnseen gives messages back that reached this node but may not be sent.
+// returnUnseen requeues messages that reached this node but cannot be sent to the client.
 func (ch *channel) returnUnseen(k *consumer, unseen []queue.Range, bytes int64) {
 	if unseen != nil {
 		k.sub.Settle(leader.Unseen, unseen)

@@ -14,12 +14,12 @@ import (
 type consumer struct {
 	*core.Subscriber
 	subscription
-	gated bool // needs no acknowledgements, and is stopped while the global prefetch is used up
+	gated bool // a no-ack consumer that pauses while the global prefetch is used up
 
 	// Used only by the writer.
 	written                int64 // bytes that were sent and not given back as credit
 	delivered, redelivered int   // not counted yet
-	intercepted            bool  // as of the first of them
+	intercepted            bool  // whether interceptors applied at the first uncounted delivery
 
 	// Guarded by the outbox.
 	pool      *pool             // nil if the global prefetch does not apply: without acknowledgements, for streams and for browsers
@@ -28,8 +28,8 @@ type consumer struct {
 	stopped   bool              // its byte credit is withdrawn
 	started   bool              // consume-ok is sent
 	returning int               // goroutines that are giving unseen messages back
-	refusing  bool              // gives everything back until no credit is left, to keep the order
-	grouped   bool              // its queue has message groups, so a paused channel gives nothing back that could be overtaken
+	refusing  bool              // requeues all deliveries until no credit is left, to keep the order
+	grouped   bool              // its queue has message groups, so a paused channel must not requeue deliveries out of order
 	cancelled bool              // by the broker
 	timedOut  bool              // cancelled because it did not acknowledge in time
 }
@@ -74,7 +74,7 @@ func (k *consumer) Deliver(ds []leader.Delivery) {
 		k.sub.Settle(leader.Unseen, unseen)
 		o.mu.Lock()
 		k.returning--
-		more = k.topUp() // no credit earlier, because these messages come first
+		more = k.topUp() // grant credit only now, so that later messages cannot overtake these
 		o.mu.Unlock()
 	}
 	k.credit(more, bytes)
@@ -100,7 +100,7 @@ func (k *consumer) put(d *leader.Delivery, now int64) {
 	ch.out.items = append(ch.out.items, item{to: k, tag: ch.tag, delivery: *d})
 }
 
-// sendWaiting sends the waiting messages. Those that exceed the limits are for channel.returnUnseen.
+// sendWaiting sends the waiting messages. It leaves any that exceed the limits for channel.returnUnseen.
 func (k *consumer) sendWaiting() (unseen []queue.Range, bytes int64) {
 	if !k.flowing() {
 		return nil, 0
@@ -213,7 +213,7 @@ func (k *consumer) redistribute() (grants []grant) {
 	return grants
 }
 
-// end removes the consumer from its channel. Its unacknowledged messages stay.
+// end removes the consumer from its channel. The channel keeps the unacknowledged messages.
 func (k *consumer) end() {
 	k.ended = true
 	k.waiting = nil

@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// expiredLease never covers anything until it is awaited, which ends the broker's lag.
+// expiredLease is invalid until Await is called, which also brings the lagging broker up to date.
 type expiredLease struct {
 	b       *coretest.Broker
 	offline atomic.Bool
@@ -216,7 +216,7 @@ func (l *partitionLease) Await(ctx context.Context, t time.Time) error {
 func (l *partitionLease) AwaitUnlessOffline(context.Context, time.Time) error { return nil }
 func (l *partitionLease) AwaitVisible(context.Context) error                  { return nil }
 
-// Counts cuts the node off. It reaches the queue's leader only when it is called again.
+// Counts partitions the node on the first call. Only later calls reach the queue's leader.
 func (l *partitionLease) Counts(ctx context.Context, id queue.ID) (uint64, int, error) {
 	if now := time.Now(); l.cut.CompareAndSwap(nil, &now) {
 		return 0, 0, leader.ErrUnavailable

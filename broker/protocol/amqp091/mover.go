@@ -9,7 +9,8 @@ import (
 const moverConfirmTimeout = 30 * time.Second
 
 // confirmBeforeError sends the outstanding confirms of a shovel, federation link or migration before an error closes
-// its channel or connection. Otherwise one refused message would make it publish the stored messages before it again.
+// its channel or connection. Otherwise one refused message would make the client republish earlier messages that are
+// already stored.
 func (c *conn) confirmBeforeError(ctx context.Context) {
 	if !c.client.IsMover() {
 		return

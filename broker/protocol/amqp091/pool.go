@@ -6,9 +6,9 @@ import "slices"
 type sharedPrefetch struct {
 	limit     int // 0: none; written only by the reader, which may read it without the lock
 	unacked   int // deliveries of the consumers in pools
-	consumers int // in pools
+	consumers int // number of consumers in all pools
 	pools     map[string]*pool
-	gatesShut bool // gated consumers were last told that the limit is used up
+	gatesShut bool // gated consumers are paused because the limit is used up
 }
 
 func (s *sharedPrefetch) usedUp() bool { return s.limit > 0 && s.unacked >= s.limit }

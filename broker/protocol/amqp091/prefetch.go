@@ -39,9 +39,9 @@ func (ch *channel) flow(active bool) {
 	}
 }
 
-// mustStop reports whether the consumer is to have no byte credit. As in RabbitMQ, the deliveries of a
-// no-ack consumer do not count against the global prefetch, but they stop while it is used up. Those
-// already in flight are still sent, because their queue no longer has them. The outbox is locked.
+// mustStop reports whether the consumer's byte credit must be withdrawn. As in RabbitMQ, no-ack deliveries do not count
+// against the global prefetch, but they stop while it is used up. Deliveries already in flight are still sent, because
+// their queue no longer has them. The outbox is locked.
 func (k *consumer) mustStop() bool { return k.ch.paused || (k.gated && k.ch.shared.usedUp()) }
 
 // windowChange returns the byte credit that a consumer gains or loses because mustStop has changed. The caller
@@ -82,7 +82,7 @@ func (ch *channel) qos(m *wire.BasicQos) error {
 	if m.Global {
 		ch.shared.limit = int(m.PrefetchCount)
 	} else {
-		ch.shared.limit, ch.mode.prefetch = 0, int(m.PrefetchCount) // it ends the global one, as in RabbitMQ
+		ch.shared.limit, ch.mode.prefetch = 0, int(m.PrefetchCount) // clears the global prefetch, as in RabbitMQ
 	}
 	ch.out.mu.Unlock()
 	ch.grant()

@@ -70,7 +70,7 @@ func (ch *channel) expire(ctx context.Context, now int64) error {
 	if err != nil {
 		return err
 	}
-	for _, k := range slow { // first, or the requeued messages would come back to them
+	for _, k := range slow { // stop them first, or they would receive the requeued messages
 		ch.session.Logger().Warn("consumer cancelled: delivery acknowledgement timed out", "consumer", k.Tag, "timeout", k.timeout)
 		ch.stop(ctx, k, true)
 		if k.HasGroups() {

@@ -16,7 +16,7 @@ const (
 	wholeBodyMax   = 32 << 10  // larger bodies are encoded frame by frame
 	deadlineBytes  = 256 << 10 // the most that a client must read within one write timeout
 
-	trimAfter = 30 * time.Second // the tick of a connection without heartbeats
+	trimAfter = 30 * time.Second // idle check interval for a connection without heartbeats
 )
 
 // writer owns the socket's sending side.
@@ -198,7 +198,7 @@ func (w *writer) flush() error {
 	return nil
 }
 
-// write gives each part of b its own deadline, so that a large message needs no faster client than a small one.
+// write gives each chunk of b its own deadline, so that a slow client does not time out on a large message.
 func (w *writer) write(b []byte) error {
 	for part := range slices.Chunk(b, deadlineBytes) {
 		if err := w.nc.SetWriteDeadline(time.Now().Add(w.timeout)); err != nil {

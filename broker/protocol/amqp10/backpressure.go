@@ -22,7 +22,7 @@ const heldOverhead = 128
 // backlog is the state of a connection's held messages. Only the reader uses it.
 type backlog struct {
 	bytes     int64
-	woken     []*publisher // may be able to continue
+	woken     []*publisher // links that may be able to resume publishing
 	postponed []*postponed
 }
 

@@ -218,7 +218,7 @@ func TestAReaderResumesWhenTheNodeHoldsFewerBytes(t *testing.T) {
 	})
 }
 
-// The core counts such a message as pending for as long as its session exists.
+// The core would count a failed presettled message as pending for as long as its session exists.
 func TestAFailedPresettledPublishEndsItsSession(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.declare("q")

@@ -33,7 +33,7 @@ func (why ending) byBroker() bool {
 	return why.blameless || (failed && f.refusal)
 }
 
-// bound limits the waits of an ending.
+// bound returns a context that limits the time spent waiting for links to end.
 func (c *conn) bound(ctx context.Context, why ending) (context.Context, context.CancelFunc) {
 	switch {
 	case why.byClient:
@@ -109,7 +109,8 @@ func (c *conn) awaitEnd(channel uint16) {
 	}
 }
 
-// close ends an open connection: for the client's close if err is nil. The result is closed when the last frame is written.
+// close ends an open connection. A nil err means that the client sent close. The returned channel is closed when the
+// last frame is written.
 func (c *conn) close(ctx context.Context, err error) <-chan struct{} {
 	f, failed := errors.AsType[*failure](err)
 	why := ending{scope: connectionScope, byClient: err == nil, lost: err != nil && !failed, blameless: failed && f.blameless, err: err}

@@ -17,7 +17,7 @@ type commitQueue struct {
 	waiting []coordinatorRequest // bounded by the coordinators' link credit
 	running *core.BackgroundCommit
 	current coordinatorRequest // the request being committed
-	delayed []*publisher       // hold a message until the running commit ends
+	delayed []*publisher       // links that hold a message until the running commit ends
 	overdue bool               // a wait for the running commit has timed out, and is not repeated
 }
 
@@ -43,7 +43,7 @@ func (s *session) countHeld(state wire10.DeliveryState, change int) {
 	}
 }
 
-// awaitsHeld reports whether the transaction lacks messages, and all of them are held.
+// awaitsHeld reports whether the transaction is waiting only for messages that backpressure is holding.
 func (tx *transaction) awaitsHeld() bool { return tx.held > 0 && tx.held == tx.missing }
 
 func (s *session) enqueueRequest(ctx context.Context, r coordinatorRequest) {

@@ -198,7 +198,7 @@ func TestCommitFollowsUnconfirmedMessages(t *testing.T) {
 	})
 }
 
-// Qpid JMS sends the next declare right behind a commit, and takes a rejected commit for a rollback.
+// Qpid JMS sends the next declare right after a commit, and treats a rejected commit as a rollback.
 func TestUnknownCommitResultDetachesTheCoordinator(t *testing.T) {
 	for _, result := range []error{leader.ErrTxUnknown, leader.ErrTxUnfinished} {
 		run(t, func(t *testing.T, r *rig) {
@@ -243,7 +243,7 @@ func TestCommitOutlivesItsConnection(t *testing.T) {
 	})
 }
 
-// The commit outlasts the wait for it, which must not use up the time that the link needs to end.
+// Waiting for a slow commit times out, and must still leave enough time to end the link.
 func TestSlowCommitDoesNotKeepATemporaryQueue(t *testing.T) {
 	for _, ending := range []wire10.Performative{&wire10.Detach{Handle: 3, Closed: true}, &wire10.End{}} {
 		run(t, func(t *testing.T, r *rig) {

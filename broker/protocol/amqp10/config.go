@@ -17,12 +17,12 @@ type Config struct {
 	Product     string // default "RabbitMQ"
 	Version     string // default "4.2.0"
 	Information string // default "Warren"
-	ClusterName string // the container ID until an operator names the cluster: "warren"
+	ClusterName string // the container ID until an operator names the cluster; default "warren"
 
-	DefaultVHost    string        // for a hostname without the prefix "vhost:": "/"
+	DefaultVHost    string        // used if the hostname lacks the prefix "vhost:"; default "/"
 	FrameMax        uint32        // default 131072
-	InitialFrameMax uint32        // before open: 8192
-	Heartbeat       time.Duration // half of it is announced as the idle timeout: 60 s; negative: none
+	InitialFrameMax uint32        // limit before open; default 8192
+	Heartbeat       time.Duration // twice the announced idle timeout; default 60 s; negative: none
 	MaxSessions     int           // per connection; default 64
 	MaxLinks        int           // per session; default 256
 	LinkCredit      uint32        // per publishing link; default 1024

@@ -22,7 +22,7 @@ type conn struct {
 	limits   *core.Config
 	nc       *listener.Conn
 	client   *core.Client
-	open     *wire10.Open // the client's
+	open     *wire10.Open // the client's open frame
 	frameMax uint32       // size limit for outgoing frames
 	cancel   context.CancelCauseFunc
 
@@ -80,8 +80,8 @@ func (c *conn) serve(ctx context.Context) {
 	}
 }
 
-// run returns when the client is out of the broker. If the connection was open, the result is closed once its last
-// frames are written.
+// run returns once the client is removed from the broker. If the connection was open, the returned channel is closed
+// after its last frames are written.
 func (c *conn) run(ctx context.Context) (written <-chan struct{}) {
 	defer c.client.Close()
 	defer c.runClosers()

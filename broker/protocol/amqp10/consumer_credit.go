@@ -70,7 +70,7 @@ func (k *consumer) setCreditLocked(clientCount, credit uint32) {
 	recalled := l.s.queue.recall(l, int(unseen-credit))
 	l.deliveryCount -= uint32(len(recalled))
 	k.queued = k.queued[:len(k.queued)-len(recalled)]
-	k.flushSentLocked() // no later delivery may come to do it
+	k.flushSentLocked() // there may be no later delivery to trigger the flush
 	later := k.held
 	k.held = nil
 	for i := range recalled {
@@ -138,7 +138,7 @@ func (k *consumer) grantLocked() {
 	}
 }
 
-// drained runs behind the last delivery of a drain.
+// drained is called after the last delivery of a drain.
 func (k *consumer) drained(unused int, ready uint64) {
 	k.l.s.mu.Lock()
 	defer k.l.s.mu.Unlock()
@@ -158,7 +158,7 @@ func (k *consumer) drained(unused int, ready uint64) {
 	k.advanceLocked()
 }
 
-// counted runs behind the deliveries that the leader had sent when it counted.
+// counted receives the leader's ready count, after all deliveries that the leader sent before it.
 func (k *consumer) counted(ready uint64) {
 	k.l.s.mu.Lock()
 	defer k.l.s.mu.Unlock()
@@ -175,7 +175,7 @@ func (k *consumer) counted(ready uint64) {
 	k.advanceLocked()
 }
 
-// respondLocked sends the link's state behind its transfers. A drain uses up the remaining credit.
+// respondLocked sends the link's state after its queued transfers. A drain uses up the remaining credit.
 func (k *consumer) respondLocked(available uint64, drain bool) {
 	l := k.l
 	if drain {

@@ -32,7 +32,7 @@ func (k *consumer) timedOut() bool {
 type progress struct {
 	mu        sync.Mutex
 	settledAt time.Time
-	released  bool // since settledAt
+	released  bool // a timeout has released deliveries since settledAt
 }
 
 func (p *progress) settled() {
@@ -41,8 +41,8 @@ func (p *progress) settled() {
 	p.settledAt, p.released = time.Now(), false
 }
 
-// beginRelease records a timeout. It reports whether that is the first in a row, and the client has settled nothing
-// during it.
+// beginRelease records a consumer timeout. It reports whether this is the first consecutive timeout and the client
+// settled nothing during the timeout period.
 func (p *progress) beginRelease(timeout time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

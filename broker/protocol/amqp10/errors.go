@@ -86,7 +86,7 @@ func classify(err error) *failure {
 	return f
 }
 
-// asRefusal marks an error as no failure of the application.
+// asRefusal marks an error as not the application's fault.
 func asRefusal(err error) *failure {
 	f := *classify(err)
 	f.refusal = true

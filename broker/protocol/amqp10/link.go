@@ -12,9 +12,9 @@ type link struct {
 	s      *session
 	name   string
 	handle uint32
-	attach *wire10.Attach // the client's
-	reply  *wire10.Attach // the server's, which the opener completes
-	// excessBytes is by how much the memory of the client's attach exceeds smallAttachBytes.
+	attach *wire10.Attach // the client's attach frame
+	reply  *wire10.Attach // the server's attach frame, which the opener completes
+	// excessBytes is the memory that the client's attach uses beyond smallAttachBytes.
 	excessBytes int
 
 	// One of them is set, unless the attach was refused.
@@ -60,7 +60,7 @@ type sender interface {
 	// encode appends the first sections of a message to dst, and returns the others without copying them. The writer
 	// calls it right before the write, with session.mu held.
 	encode(dst []byte, o *outgoing, now time.Time) (head []byte, rest [3][]byte, err error)
-	// encoded is called behind the last frame of a message from encode, also with session.mu held.
+	// encoded is called after the last frame of a message from encode, also with session.mu held.
 	encoded()
 }
 
@@ -235,7 +235,7 @@ func (l *link) fail(ctx context.Context, err error) {
 	}
 }
 
-// failLater is fail for any goroutine.
+// failLater is like fail, but any goroutine may call it.
 func (l *link) failLater(err error) { l.s.c.post(func(ctx context.Context) { l.fail(ctx, err) }) }
 
 func (l *link) sendError(f *failure) {

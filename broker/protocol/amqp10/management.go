@@ -48,7 +48,7 @@ func openManagementResponses(_ context.Context, l *link) (sender, error) {
 	return managementResponses{l}, nil
 }
 
-// joinPair checks that a link can be a half of a pair.
+// joinPair checks that a link is valid as one half of a management link pair.
 func joinPair(l *link) error {
 	if paired, _ := l.attach.Properties.Get("paired"); paired != true {
 		return linkErrorf(wire10.InvalidField, "a management link needs the link property 'paired' with the value true")
@@ -63,7 +63,7 @@ func joinPair(l *link) error {
 	return nil
 }
 
-// pairHalf returns the attached half of l's pair on which the client has a role, or nil.
+// pairHalf returns the attached link of l's pair on which the client has the given role, or nil.
 func pairHalf(l *link, role wire10.Role) *link {
 	for _, other := range l.s.links {
 		switch other.endpoint().(type) {

@@ -22,7 +22,7 @@ const outputBytes = 32
 // batch is the writer's scratch space for one write.
 type batch struct {
 	head       []byte          // the first sections of the message that is being encoded
-	deliveries []core.Delivery // whose last frame is in the write
+	deliveries []core.Delivery // deliveries whose last frame is in this write
 }
 
 var batches = sync.Pool{New: func() any { return new(batch) }}
@@ -67,7 +67,7 @@ func (e *encoder) Written([]output) {
 	}
 }
 
-// writeError is the end of a connection whose socket cannot be written to.
+// writeError is the close reason after a socket write has failed.
 type writeError struct{ error }
 
 func (e *encoder) Failed(err error) { e.c.cancel(writeError{err}) }

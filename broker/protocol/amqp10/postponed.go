@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// A client cannot know that a link still holds its presettled messages. So its detach, end or close is postponed
-// until they are published, or until none has been for CallTimeout. Other links and sessions continue meanwhile.
+// A client cannot know that a link still holds its presettled messages. So its detach, end or close is postponed until
+// they are published, or until CallTimeout passes without progress. Other links and sessions continue meanwhile.
 
 // postponed is a client's frame that waits for held messages. Only the reader uses it.
 type postponed struct {

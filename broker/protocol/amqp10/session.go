@@ -46,7 +46,7 @@ type session struct {
 	scheduled  bool               // the writer will call appendOutput
 	deliveries uint64             // the next delivery ID, without wrapping around
 	unsettled  unacked.List[link] // Tag is the delivery ID as in deliveries, and Seq is the link's tag
-	revokedEnd uint64             // the server has taken back no unsettled delivery with this ID or a higher one
+	revokedEnd uint64             // all deliveries that the server has revoked have lower IDs
 	publishes  pendingPublishes
 }
 

@@ -63,7 +63,8 @@ func termsOf(q *topology.Queue) (t terms) {
 // because that consumer's node has failed.
 const sharedExpiry = 10 * time.Minute
 
-// arguments returns those of the subscription's queue, whose type must not depend on the virtual host's default.
+// arguments returns the arguments of the subscription's queue, whose type must not depend on the virtual host's
+// default.
 func (sub *subscription) arguments() map[string]any {
 	t := sub.terms
 	arguments := map[string]any{topicArgument: t.topic, "x-queue-type": "classic"}
@@ -292,7 +293,8 @@ func (sub *subscription) checkReplacement(ctx context.Context, old *topology.Que
 	return sub.s.core.CheckConsume(ctx, sub.queue, options)
 }
 
-// release ends a durable subscription if the client has closed the link, and another one if it has no consumer left.
+// release deletes a durable subscription if the client has closed the link, and a nondurable one if it has no consumer
+// left.
 func (sub *subscription) release(ctx context.Context, closed bool) error {
 	if sub.durable && closed {
 		return sub.delete(ctx)

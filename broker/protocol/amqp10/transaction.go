@@ -25,7 +25,7 @@ type transaction struct {
 	refused     bool // a frame was refused, or came too late
 	discharged  bool // the client has asked for the commit
 	settlements []txSettlement
-	reserved    uint64 // for settlements
+	reserved    uint64 // buffer bytes reserved for settlements
 }
 
 // txSettlement is one disposition. Its deliveries stay unacknowledged in the consumer until the transaction ends.

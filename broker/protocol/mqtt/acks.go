@@ -54,7 +54,7 @@ type receipt struct {
 	forwarded bool // this connection has already published it
 }
 
-// restore takes over the exchanges in a record.
+// restore loads the unfinished QoS 2 exchanges from a session record.
 func (a *acks) restore(record *mqttstate.Session) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -72,7 +72,7 @@ func (a *acks) setExchange(id uint16, e exchange) {
 	a.unreleased[id] = e
 }
 
-// expect reserves the place of the acknowledgement for a PUBLISH packet.
+// expect reserves a position in the acknowledgement order for a PUBLISH packet.
 func (a *acks) expect(qos uint8, id uint16, dup bool) (r receipt, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -39,7 +39,7 @@ type feed struct {
 
 	mu      sync.Mutex
 	filters topicfilter.Filters[*[]*feedEntry]
-	conns   map[*conn]int // the number of entries of each
+	conns   map[*conn]int // number of subscriptions per connection
 	failed  error
 	decoder convert.Decoder
 	serial  uint64 // identifies the message being delivered
@@ -51,7 +51,7 @@ type feedEntry struct {
 	conn    *conn
 	filter  string
 	binding *feedBinding
-	index   int // in its filter's list
+	index   int // position in its filter's list
 }
 
 // open declares and consumes the feed's queue.

@@ -50,8 +50,8 @@ const (
 	released              // waiting for PUBCOMP
 )
 
-// outcomeAtClose says what becomes of the message if the connection ends now. A shared QoS 2 message that is in flight
-// belongs to a clean session, and must not go to another member once it was sent (MQTT 5.0, 4.8.2).
+// outcomeAtClose returns how the message is settled if the connection ends now. A shared QoS 2 message that is in
+// flight belongs to a clean session, and must not go to another member once it was sent (MQTT 5.0, 4.8.2).
 func (f *flight) outcomeAtClose(requeue leader.Answer) leader.Answer {
 	switch {
 	case f.from.share == nil || f.qos == 1:

@@ -41,7 +41,7 @@ func TestARefusedHandoverKeepsAMessageGroupInOrder(t *testing.T) {
 	})
 }
 
-// Only the flag makes another member look for the claim.
+// Another member checks for a claim only if the message is flagged as redelivered.
 func TestAClaimedMessageGoesBackAsRedelivered(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.refusedHandover().drop()

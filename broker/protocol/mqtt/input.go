@@ -24,7 +24,7 @@ var largeBuffers = sync.Pool{New: func() any { return new([largeBuffer]byte) }}
 type input struct {
 	socket.Reader
 	version packet.Version
-	limit   int // on the size of a packet
+	limit   int // maximum packet size
 
 	data     []byte // received and not yet consumed; its capacity reaches to the end of the current buffer
 	want     int    // the size of the incomplete packet at the start of data, or 0 if that is not known

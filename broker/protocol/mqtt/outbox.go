@@ -24,7 +24,7 @@ type outbox struct {
 	turn    int           // the source that is served first
 	running bool          // false before CONNACK, and while subscriptions change
 	closed  bool
-	counted bool // as a subscriber in the metrics
+	counted bool // counted as a subscriber in the metrics
 
 	flights     map[uint16]flight // by packet ID
 	lastLocalID uint16
@@ -87,7 +87,7 @@ func (b *outbox) countSubscriber() {
 	}
 }
 
-// flush sends the messages that the client's acknowledgements have made room for, and passes those on to the queues.
+// flush forwards the client's acknowledgements to the queues, and sends the messages that now fit in the window.
 func (b *outbox) flush() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -96,7 +96,8 @@ func (b *outbox) flush() {
 
 func (b *outbox) hasRoom() bool { return len(b.flights) < b.conn.settings.window }
 
-// pump sends what may be sent. Retained messages come first, and the queues take turns. The caller holds b.mu.
+// pump sends as many messages as the limits allow. Retained messages come first, and the queues take turns. The caller
+// holds b.mu.
 func (b *outbox) pump() {
 	if b.closed {
 		return

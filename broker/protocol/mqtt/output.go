@@ -27,10 +27,10 @@ type item struct {
 	properties  packet.Properties
 	payload     []byte
 	from        *source // nil for a message that no credit limits, which counts as backlog
-	cost        int64   // in the source's byte credit, or in the backlog
+	cost        int64   // bytes charged to the source's credit or to the backlog
 }
 
-// itemBytes is about the memory of an item.
+// itemBytes is the approximate memory of an item.
 const itemBytes = 160
 
 func publishItem(m *convert.Message, g grant, clock leader.TimeSource) item {
@@ -48,7 +48,7 @@ func publishItem(m *convert.Message, g grant, clock leader.TimeSource) item {
 type output struct {
 	socket.Writer[item]
 	conn          *conn
-	maxPacketSize int // the client's
+	maxPacketSize int // the client's Maximum Packet Size
 	maxAliases    int
 
 	// Used only by the writing goroutine.

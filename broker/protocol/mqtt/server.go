@@ -18,8 +18,8 @@ import (
 // Cluster holds a Server's dependencies other than the core.
 type Cluster struct {
 	Store mqttstate.Store
-	// TakeOver calls Server.Yield on the other nodes, within its own timeout, and returns false if one of them does.
-	// Nil means that there are no other nodes.
+	// TakeOver calls Server.Yield on the other nodes, within its own timeout. It returns false if any call returns
+	// false. Nil means that there are no other nodes.
 	TakeOver func(ctx context.Context, vhost, clientID string, rank uint64) bool
 	// CertName selects the user name in a client's certificate, for the parameter mqtt_default_vhosts.
 	CertName auth.CertLogin
@@ -85,7 +85,7 @@ func (s *Server) findQueue(vhost, name string) (q *topology.Queue) {
 	return q
 }
 
-// change changes the definitions on the broker's own authority.
+// change changes the definitions without a permission check.
 func (s *Server) change(ctx context.Context, command topology.Command) (topology.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.node.CallTimeout)
 	defer cancel()

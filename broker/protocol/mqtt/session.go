@@ -17,7 +17,7 @@ import (
 // willTimeout bounds the wait for the will of the previous connection, which should precede the new one's messages.
 const willTimeout = 2 * time.Second
 
-// session is a connection's hold on its session.
+// session is a connection's state for the MQTT session that it owns.
 type session struct {
 	// generation fences the commands for the record. It is 0 without a record, and is set before any task needs it.
 	generation uint64

@@ -254,8 +254,9 @@ func (q *sessionQueue) sweep(ctx context.Context) error {
 	return nil
 }
 
-// removals returns the change of the record after the first n acknowledgements are committed. The queue has ignored
-// those that came after it took their messages back, which is possible only once their lease has expired.
+// removals returns the record update to apply once the first n acknowledgements are committed. The queue ignores an
+// acknowledgement for a message that it has already requeued, which can happen only after the delivery lease has
+// expired.
 func (q *sessionQueue) removals(n int, floor uint64) mqttstate.Update {
 	now := time.Now()
 	for _, c := range q.acknowledged[:n] {

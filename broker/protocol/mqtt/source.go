@@ -45,7 +45,7 @@ type source struct {
 	credit  int
 	bytes   int64
 
-	widened  bool // by qos0Credit
+	widened  bool // qos0Credit was added to its credit
 	leaving  bool // unsubscribed; it is released when no message is in flight
 	released bool
 }
@@ -75,8 +75,8 @@ func (b *outbox) add(ctx context.Context, s *source, wait bool) {
 	}
 }
 
-// attach retries until the consumer stands. The session's queue has an exclusive consumer, so it attaches only after
-// the previous connection's messages are back in the queue, and gets them first.
+// attach retries until the consumer is subscribed. The session's queue has an exclusive consumer, so it attaches only
+// after the previous connection's messages are back in the queue, and gets them first.
 func (s *source) attach(ctx context.Context) {
 	deadline := time.Now().Add(attachTimeout)
 	for pause := attachRetry; ; pause = min(2*pause, 10*attachRetry) {
@@ -153,7 +153,8 @@ func (s *source) receive(ds []leader.Delivery) {
 	s.box.pump()
 }
 
-// absorb handles a message that is in flight or finished, and reports whether d is one. It is never sent again.
+// absorb reports whether d is a redelivery of an in-flight or finished message, and if so handles it without resending
+// it.
 func (s *source) absorb(d *leader.Delivery) bool {
 	if s.finished.has(d.Seq) {
 		s.discard(d, leader.Ack)

@@ -59,7 +59,7 @@ func (o *Output) Flush() {
 	o.B = o.B[:0]
 }
 
-// write gives each part of b its own deadline, so that a large message needs no faster client than a small one.
+// write gives each chunk of b its own deadline, so that a slow client does not time out on a large message.
 func (o *Output) write(b []byte) {
 	if len(b) == 0 || o.err != nil {
 		return

@@ -100,7 +100,7 @@ func (r *Reader) read(ctx context.Context, p []byte, timeout time.Duration) (int
 		n, err := r.Conn.Read(p)
 		if n > 0 {
 			r.Client.Received(n)
-			return n, nil // a lasting error comes again
+			return n, nil // the next read returns a persistent error again
 		}
 		if !errors.Is(err, os.ErrDeadlineExceeded) {
 			return 0, err

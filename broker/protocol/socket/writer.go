@@ -156,7 +156,8 @@ func (w *Writer[T]) run() {
 	}
 }
 
-// take returns the queued items and their response bytes, after written bytes were written. With nil, run must return.
+// take records the bytes just written, and returns the queued items and their response bytes. If it returns nil, run
+// must exit.
 func (w *Writer[T]) take(written int) (queue *[]T, bytes int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -38,7 +38,7 @@ type conn struct {
 	properties        []byte
 	declared          map[string]struct{}                  // the queues of /queue destinations
 	tempQueues        map[string]string                    // queue names by the client's names
-	subscriptions     map[subscriptionName][]*subscription // all but the last of a name have ended
+	subscriptions     map[subscriptionName][]*subscription // only the last subscription of each name can be active
 	subscriptionCount int
 	transactions      map[string]*transaction
 
@@ -76,8 +76,8 @@ func (c *conn) serve(ctx context.Context) {
 	}
 }
 
-// run returns when the client is out of the broker. If it was logged in, the
-// result is closed once its last frames are written.
+// run returns once the client is removed from the broker. If it was logged in, the returned channel is closed after its
+// last frames are written.
 func (c *conn) run(ctx context.Context) (written <-chan struct{}) {
 	defer func() {
 		c.client.Close()
@@ -124,7 +124,7 @@ func (c *conn) handshake(ctx context.Context) (first *frame.Frame, r connectRequ
 	return first, r, err
 }
 
-// errDisconnected is the end of a connection whose DISCONNECT has taken effect.
+// errDisconnected is the close reason after a successful DISCONNECT.
 var errDisconnected = errors.New("the client has disconnected")
 
 // handleFrames handles f, if it is not nil, and all further frames. It returns why it has stopped.

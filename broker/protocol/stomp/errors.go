@@ -17,8 +17,8 @@ type protocolError struct {
 	// The optional headers, which are nil if they do not apply.
 	receiptID, subscription []byte
 	cause                   error // for the log only
-	// blameless marks an end that says nothing about the client's unacknowledged
-	// messages, so they do not count against a delivery limit.
+	// blameless means that the client did not cause the close, so requeuing its messages does not count against a
+	// delivery limit.
 	blameless bool
 }
 

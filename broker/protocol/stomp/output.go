@@ -79,7 +79,7 @@ func (e *encoder) Written(items []output) {
 	written.Flush()
 }
 
-// writeError is the end of a connection whose socket cannot be written to.
+// writeError is the close reason after a socket write has failed.
 type writeError struct{ error }
 
 func (e *encoder) Failed(err error) { e.c.cancel(&writeError{err}) }

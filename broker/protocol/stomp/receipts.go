@@ -23,7 +23,7 @@ const (
 // implements confirm.Hearer, and any goroutine may call its methods.
 type receipts struct {
 	writer  *socket.Writer[output]
-	refused func(*protocolError) // is called when the turn of a refused SEND has come
+	refused func(*protocolError) // called when a refused SEND reaches the front of the queue
 
 	mu      sync.Mutex
 	waiting []receipt // waiting[first] lacks the outcome of its SEND, and the later ones wait for it

@@ -21,7 +21,7 @@ const (
 type pings struct {
 	count   uint64
 	id      string // ID of the ping in flight, or ""
-	wanted  bool   // even without a delivery
+	wanted  bool   // a ping is needed even if no delivery awaits one
 	sentAt  time.Time
 	heardAt time.Time // when the last stanza was handled
 

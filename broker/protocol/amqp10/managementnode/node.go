@@ -195,7 +195,7 @@ func checkShortString(what, text string) error {
 	return nil
 }
 
-// checkName refuses line breaks, which the core would strip, so that a request never reaches another object than it names.
+// checkName rejects line breaks. The core would strip them, and the request could then affect a different object.
 func checkName(name string) error {
 	if strings.ContainsAny(name, "\r\n") {
 		return refuse(statusBadRequest, "Bad name '%s': line feed and carriage return characters not allowed", name)
