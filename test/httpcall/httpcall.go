@@ -26,13 +26,14 @@ func Do(ctx context.Context, client *http.Client, method, url, body string) (sta
 	return resp.StatusCode, response, err
 }
 
-// JSON is like Do, but requires a 2xx status. It decodes the response into result unless result is nil.
+// JSON is like Do, but requires status 200 for GET, and any 2xx status for other methods.
+// It decodes the response into result unless result is nil.
 func JSON(ctx context.Context, client *http.Client, method, url, body string, result any) error {
 	status, response, err := Do(ctx, client, method, url, body)
 	switch {
 	case err != nil:
 		return err
-	case status/100 != 2:
+	case status/100 != 2, method == http.MethodGet && status != http.StatusOK:
 		return fmt.Errorf("%s %s: %d %s: %s", method, url, status, http.StatusText(status), response)
 	case result != nil:
 		return json.Unmarshal(response, result)
