@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/test/cluster"
-	"github.com/warrenmq/warren/test/httpcall"
+	"github.com/warrenmq/warren/test/internal/httpcall"
 )
 
 // FeatureWorkloads returns the workloads of the feature table, which run only on Warren.

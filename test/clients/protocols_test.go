@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/tlsfiles"
 	"github.com/warrenmq/warren/broker/tlsfiles/tlstest"
 	"github.com/warrenmq/warren/test/cluster"
-	"github.com/warrenmq/warren/test/httpcall"
+	"github.com/warrenmq/warren/test/internal/httpcall"
 	"github.com/warrenmq/warren/test/ports"
 )
 

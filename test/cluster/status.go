@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/warrenmq/warren/cmd/control"
-	"github.com/warrenmq/warren/test/httpcall"
+	"github.com/warrenmq/warren/test/internal/httpcall"
 )
 
 // Status is a node's view of itself and the cluster.

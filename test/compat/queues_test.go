@@ -18,7 +18,7 @@ import (
 
 	"github.com/warrenmq/warren/cmd/node"
 	"github.com/warrenmq/warren/test/compat/diff"
-	"github.com/warrenmq/warren/test/httpcall"
+	"github.com/warrenmq/warren/test/internal/httpcall"
 	"github.com/warrenmq/warren/test/live"
 )
 

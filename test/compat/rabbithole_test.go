@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/test/cluster"
-	"github.com/warrenmq/warren/test/httpcall"
+	"github.com/warrenmq/warren/test/internal/httpcall"
 )
 
 // rabbitHole is the Go client for RabbitMQ's HTTP API. Its tests expect a local broker on the default ports.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/test/cluster"
-	"github.com/warrenmq/warren/test/httpcall"
+	"github.com/warrenmq/warren/test/internal/httpcall"
 	"github.com/warrenmq/warren/test/ports"
 )
 

@@ -17,7 +17,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/test/cluster"
-	"github.com/warrenmq/warren/test/httpcall"
+	"github.com/warrenmq/warren/test/internal/httpcall"
 )
 
 var writeMetrics = flag.Bool("write-metrics", false, "write docs/reference/metrics.md")

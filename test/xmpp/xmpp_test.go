@@ -19,7 +19,7 @@ import (
 
 	"github.com/warrenmq/warren/test/cluster"
 	"github.com/warrenmq/warren/test/docs"
-	"github.com/warrenmq/warren/test/httpcall"
+	"github.com/warrenmq/warren/test/internal/httpcall"
 	"github.com/warrenmq/warren/test/ports"
 )
 

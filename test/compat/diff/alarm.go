@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/test/cluster"
-	"github.com/warrenmq/warren/test/httpcall"
+	"github.com/warrenmq/warren/test/internal/httpcall"
 )
 
 // Short is a resource that can raise an alarm.

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/warrenmq/warren/test/httpcall"
+	"github.com/warrenmq/warren/test/internal/httpcall"
 )
 
 // Reply is a management API response.
