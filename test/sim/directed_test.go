@@ -187,6 +187,26 @@ func TestConsumersNodeDies(t *testing.T) {
 	}
 }
 
+// The consumer's node is also the leader, so no surviving node knows which messages were delivered.
+func TestNewLeaderFlagsTheDeliveriesOfItsPredecessor(t *testing.T) {
+	directed(t, func(t *testing.T, c *Cluster) {
+		durable(c, "q", 1)
+		first := c.Publisher("first", c.Machines[1])
+		first.Must(&wire.BasicConsume{Queue: "q", ConsumerTag: "c"})
+		first.PublishTo("q", numbers(1, 3)...)
+		if got := first.Deliveries(3, 5*time.Second); got != "1 2 3" {
+			t.Fatalf("the first consumer has %q", got)
+		}
+		c.Machines[1].Crash()
+		time.Sleep(20 * time.Second)
+		second := c.Connect("second", c.Machines[2])
+		second.Must(&wire.BasicConsume{Queue: "q", ConsumerTag: "c"})
+		if got := second.Deliveries(3, 10*time.Second); got != "1* 2* 3*" {
+			t.Errorf("the second consumer has %q, want three redeliveries", got)
+		}
+	})
+}
+
 // Messages that a connected consumer holds are not redelivered, and the new leader accepts their acknowledgements.
 func TestLeadershipMovesUnderUnacknowledgedMessages(t *testing.T) {
 	for _, how := range []string{"kill", "powercut", "isolate", "stop"} {

@@ -1,0 +1,28 @@
+package sim
+
+import (
+	"context"
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/warrenmq/warren/test/chaos/workload"
+)
+
+// Two checks of the raw clients need conditions that a few random schedules may not produce. An acknowledgement
+// counts as committed only after a period without faults, and a minority confirm needs an isolated publisher.
+func TestRawClientsWhileHealthyAndWhileIsolated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := NewCluster(t, *seed, 3)
+		defer c.finish(t)
+		c.protocols = []string{workload.Metadata}
+		t.Log(c.campaign(*seed, func(ctx context.Context, k *campaign) {
+			k.startRawClients(ctx, rand.New(rand.NewPCG(*seed, 0)))
+			time.Sleep(2 * settleTime)
+			for i := range c.Machines {
+				c.Inject(Fault{Kind: "isolate", On: i, For: time.Second})
+			}
+		}))
+	})
+}
