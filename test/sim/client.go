@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/amqpclient"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -56,7 +57,6 @@ func (c *Cluster) Dial(host string, m *Machine, ev events) (*Client, error) {
 		return nil, errEnded
 	}
 	cl := &Client{nc: nc, server: server, events: ev, replies: make(chan wire.Method, 1), ended: make(chan struct{})}
-	go cl.read()
 	if err := cl.open(); err != nil {
 		cl.fail(err)
 		return nil, err
@@ -66,14 +66,13 @@ func (c *Cluster) Dial(host string, m *Machine, ev events) (*Client, error) {
 }
 
 func (cl *Client) open() error {
-	hello := wire.AppendMethodFrame([]byte(wire.ProtocolHeader), 0, &wire.ConnectionStartOk{
-		Mechanism: "PLAIN", Response: []byte("\x00guest\x00guest"), Locale: "en_US",
-		ClientProperties: wire.Table{"capabilities": wire.Table{"consumer_cancel_notify": true, "authentication_failure_close": true}},
-	})
-	hello = wire.AppendMethodFrame(hello, 0, &wire.ConnectionTuneOk{ChannelMax: 10, FrameMax: frameMax, Heartbeat: uint16(heartbeat / time.Second)})
-	if err := cl.write(wire.AppendMethodFrame(hello, 0, &wire.ConnectionOpen{VirtualHost: "/"})); err != nil {
+	frames := wire.NewReader(deadlineReader{cl.nc}, frameMax)
+	login := amqpclient.Login{User: "guest", Password: "guest", VHost: "/", Heartbeat: heartbeat, FrameMax: frameMax, ChannelMax: 10}
+	if _, _, err := login.Handshake(cl.nc, frames); err != nil {
 		return err
 	}
+	frames.SetPayloadMax(frameMax) // Handshake allows larger frames
+	go cl.read(frames)
 	return cl.CallAll(&wire.ChannelOpen{})
 }
 
@@ -168,8 +167,7 @@ func (cl *Client) beat() {
 }
 
 // read dispatches frames until the connection ends or times out.
-func (cl *Client) read() {
-	frames := wire.NewReader(deadlineReader{cl.nc}, frameMax)
+func (cl *Client) read(frames *wire.Reader) {
 	var content assembly
 	for {
 		f, err := frames.ReadFrame()
@@ -232,7 +230,7 @@ func (cl *Client) frame(f wire.Frame, content *assembly) error {
 
 func (cl *Client) method(m wire.Method, content *assembly) error {
 	switch m := m.(type) {
-	case *wire.ConnectionStart, *wire.ConnectionTune, *wire.ConnectionOpenOk: // open does not wait for these
+	case *wire.ConnectionBlocked, *wire.ConnectionUnblocked: // the client keeps publishing
 	case *wire.BasicDeliver:
 		content.method, content.got = m, nil
 	case *wire.BasicGetOk:
@@ -244,9 +242,9 @@ func (cl *Client) method(m wire.Method, content *assembly) error {
 	case *wire.BasicCancel:
 		cl.events.cancelled()
 	case *wire.ChannelClose:
-		return &exception{m.ReplyCode, m.ReplyText}
+		return &amqpclient.Error{Code: m.ReplyCode, Text: m.ReplyText}
 	case *wire.ConnectionClose:
-		return &exception{m.ReplyCode, m.ReplyText}
+		return &amqpclient.Error{Code: m.ReplyCode, Text: m.ReplyText, Connection: true}
 	default:
 		return cl.answer(m)
 	}
@@ -263,18 +261,10 @@ func (cl *Client) answer(m wire.Method) error {
 	}
 }
 
-// exception is the broker's reason to end a channel or connection.
-type exception struct {
-	code uint16
-	text string
-}
-
-func (e *exception) Error() string { return fmt.Sprintf("%d %s", e.code, e.text) }
-
 // codeOf is the reply code of an exception, 0 for any other error.
 func codeOf(err error) uint16 {
-	if e, ok := errors.AsType[*exception](err); ok {
-		return e.code
+	if e, ok := errors.AsType[*amqpclient.Error](err); ok {
+		return e.Code
 	}
 	return 0
 }
