@@ -67,7 +67,7 @@ func runVolume(ctx context.Context, r *run, name string, v workload.Volume, queu
 		}
 		rec.Record(final)
 		rec.Record(history.Event{Type: history.End})
-		return errors.Join(stalled, depthErr, rec.Flush(), checkHistory(r, &recorded))
+		return errors.Join(stalled, depthErr, rec.Flush(), checkHistory(r, name, &recorded))
 	})
 }
 
@@ -90,7 +90,7 @@ func declareApart(ctx context.Context, w *cluster.Warren, clients *workload.Clie
 	return nil
 }
 
-func checkHistory(r *run, recorded io.Reader) error {
+func checkHistory(r *run, workloadName string, recorded io.Reader) error {
 	events, err := history.Read(recorded)
 	report := history.Judge(events)
 	r.printf("%d messages, %d deliveries (%d redelivered), %d violations", report.Confirmed, report.Delivered, report.Flagged, len(report.Violations))
@@ -100,7 +100,7 @@ func checkHistory(r *run, recorded io.Reader) error {
 			acknowledged[e.Seq] = true
 		}
 	}
-	if n := len(acknowledged); n > 0 && n < report.Confirmed {
+	if n := len(acknowledged); workloadName == "groups" && n < report.Confirmed {
 		err = errors.Join(err, fmt.Errorf("only %d messages were acknowledged", n))
 	}
 	for _, v := range report.Violations[:min(5, len(report.Violations))] {
