@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// patience is the timeout of each read and write.
-const patience = time.Minute
+// ioTimeout limits each read and write.
+const ioTimeout = time.Minute
 
 // Client exchanges raw frames with a broker, and fails the test on an unexpected frame.
 type Client struct {
@@ -49,7 +49,7 @@ func Open(tb testing.TB, address string) *Client {
 	return c
 }
 
-// DefaultStartOk logs in as guest, with all capabilities.
+// DefaultStartOk returns a start-ok that logs in as guest and enables the broker's optional notifications.
 func DefaultStartOk() *wire.ConnectionStartOk {
 	return &wire.ConnectionStartOk{
 		ClientProperties: wire.Table{"capabilities": wire.Table{"consumer_cancel_notify": true, "authentication_failure_close": true, "connection.blocked": true}},
@@ -83,7 +83,7 @@ func (c *Client) Channel(id uint16) {
 
 // Write sends raw bytes. It ignores errors, because the broker may already have closed the socket.
 func (c *Client) Write(b []byte) {
-	c.Conn.SetWriteDeadline(time.Now().Add(patience))
+	c.Conn.SetWriteDeadline(time.Now().Add(ioTimeout))
 	c.Conn.Write(b)
 }
 
@@ -110,7 +110,7 @@ func (c *Client) Publish(channel uint16, m *wire.BasicPublish, p wire.Properties
 // Frame reads the next frame, skipping heartbeats.
 func (c *Client) Frame() (wire.Frame, error) {
 	for {
-		c.Conn.SetReadDeadline(time.Now().Add(patience))
+		c.Conn.SetReadDeadline(time.Now().Add(ioTimeout))
 		f, err := c.frames.ReadFrame()
 		if err != nil || f.Type != wire.FrameHeartbeat {
 			return f, err
@@ -134,7 +134,7 @@ func (c *Client) Method() (channel uint16, m wire.Method) {
 	return f.Channel, m
 }
 
-// Expect reads a method that must be an M on this channel.
+// Expect reads a method that must have type M and arrive on the given channel.
 func Expect[M wire.Method](c *Client, channel uint16) M {
 	c.tb.Helper()
 	on, m := c.Method()
@@ -195,7 +195,7 @@ func (c *Client) Delivery(channel uint16) (*wire.BasicDeliver, string) {
 	return d, body
 }
 
-// ExpectChannelClose reads channel.close and answers it.
+// ExpectChannelClose reads channel.close and replies with close-ok.
 func (c *Client) ExpectChannelClose(channel, code uint16, text string) *wire.ChannelClose {
 	c.tb.Helper()
 	m := Expect[*wire.ChannelClose](c, channel)
@@ -223,15 +223,15 @@ func (c *Client) ExpectEOF() {
 	c.tb.Helper()
 	f, err := c.Frame()
 	if err == nil {
-		c.tb.Fatalf("frame of type %d, want the end", f.Type)
+		c.tb.Fatalf("frame of type %d, want a closed socket", f.Type)
 	}
 	_, network := errors.AsType[*net.OpError](err)
 	closed := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe)
 	if !network && !closed {
-		c.tb.Fatalf("read: %v, want the end", err)
+		c.tb.Fatalf("read: %v, want a closed socket", err)
 	}
 	if ne, ok := errors.AsType[net.Error](err); ok && ne.Timeout() {
-		c.tb.Fatal("the socket stays open")
+		c.tb.Fatal("timed out waiting for the socket to close")
 	}
 }
 
@@ -242,7 +242,7 @@ func (c *Client) Declare(channel uint16, m *wire.QueueDeclare) *wire.QueueDeclar
 	return Expect[*wire.QueueDeclareOk](c, channel)
 }
 
-// Consume starts a consumer.
+// Consume starts a consumer and returns its tag.
 func (c *Client) Consume(channel uint16, m *wire.BasicConsume) string {
 	c.tb.Helper()
 	c.Send(channel, m)
