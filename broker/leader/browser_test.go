@@ -59,7 +59,7 @@ func TestABrowserChangesNothing(t *testing.T) {
 		}
 
 		r.changeLeader(resumes, "a")
-		at, o = r.connect("a", subscription(3, consumer(9)))
+		_, o = r.connect("a", subscription(3, consumer(9)))
 		want(t, "no message is flagged, even by a new leader", messagesOnly(o.take()), "3:a1", "3:b2", "3:a3", "3:b4", "3:a5")
 	})
 }

@@ -52,10 +52,10 @@ func TestMaxLengthBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.publish(strings.Repeat("a", 40), strings.Repeat("b", 40))
-		at, o := r.connect("a", subscription(1, consumer(1)))
+		_, o := r.connect("a", subscription(1, consumer(1)))
 		o.take()
 		r.changeLeader(resumes, "a")
-		at, _ = r.attach("a")
+		at, _ := r.attach("a")
 		request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: seqs(1, 1)}, leader.Resumed{})
 		s := withDLX
 		s.MaxLengthBytes = limit(100)
@@ -127,7 +127,7 @@ func TestRejectPublishExcludesUnackedMessages(t *testing.T) {
 			request(t, at, leader.Get{Sub: 2, Queue: q1})
 			want(t, "a get", o.take(), "2:got true 2* left 1")
 			r.changeLeader(resumes, "a")
-			at, _ = r.connect("a") // the edge no longer holds message 2
+			r.connect("a") // the edge no longer holds message 2
 			synctest.Wait()
 			if got := refused(plain("8")); got != "[0]" {
 				t.Fatalf("refused %s: nothing is held at the next leader", got)

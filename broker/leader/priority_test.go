@@ -70,12 +70,12 @@ func TestPrioritiesWithLimitsAndTTL(t *testing.T) {
 func TestPrioritiesAfterATakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{MaxPriority: 5})
-		at, o := r.connect("a", subscription(1, consumer(2)))
+		_, o := r.connect("a", subscription(1, consumer(2)))
 		r.send(withPriority("1", 1), withPriority("2", 5), withPriority("3", 3), withPriority("4", 4))
 		want(t, "two", o.take(), "1:subscribed <nil>", "1:2", "1:4")
 		r.changeLeader(resumes, "a")
 		synctest.Wait() // messages published after the engine has started are not flagged
-		at, o = r.attach("a")
+		at, o := r.attach("a")
 		request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: seqs(2, 2)}, leader.Resumed{})
 		r.send(withPriority("5", 4))
 		o.take()

@@ -76,7 +76,7 @@ func TestNewLeaderRestartsRetryDelays(t *testing.T) {
 		o.take()
 		time.Sleep(900 * time.Millisecond)
 		r.changeLeader(resumes)
-		at, o = r.connect("b", subscription(1, consumer(9)))
+		_, o = r.connect("b", subscription(1, consumer(9)))
 		want(t, "the message that was not requeued", o.take(), "1:subscribed <nil>", "1:2*")
 		time.Sleep(999 * time.Millisecond)
 		want(t, "during the delay", o.take())

@@ -108,13 +108,13 @@ func TestReaderResumesAtANewLeader(t *testing.T) {
 		r := newStream(t, queue.Settings{})
 		r.publish("1", "2", "3")
 		synctest.Wait()
-		at, o := r.connect("a",
+		_, o := r.connect("a",
 			subscription(1, reader(2, from(leader.FromFirst))),
 			subscription(2, reader(9, from(leader.FromNext))))
 		want(t, "before", o.take(), "1:subscribed <nil>", "1:1", "1:2", "2:subscribed <nil>")
 		r.changeLeader(resumes, "a")
 		r.publish("4")
-		at, o = r.attach("a")
+		at, o := r.attach("a")
 		request(t, at,
 			leader.Resume{Sub: 1, Queue: q1, Consumer: reader(9, fromSeq(3)), Active: true},
 			leader.Resume{Sub: 2, Queue: q1, Consumer: reader(9, fromSeq(4)), Active: true},

@@ -17,7 +17,7 @@ import (
 func TestTakeoverWaitsForEdges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
-		at, o := r.connect("a", subscription(1, consumer(3)))
+		_, o := r.connect("a", subscription(1, consumer(3)))
 		r.publish("1", "2", "3", "4")
 		want(t, "before", o.take(), "1:subscribed <nil>", "1:1", "1:2", "1:3")
 		r.end()
@@ -40,7 +40,7 @@ func TestTakeoverWaitsForEdges(t *testing.T) {
 		want(t, "nothing before a has resumed", b.take(), "7:subscribed <nil>")
 
 		// Edge a holds 1 and 3. It has acknowledged 2, but does not know whether the old leader committed that.
-		at, o = r.attach("a")
+		at, o := r.attach("a")
 		request(t, at,
 			leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: seqs(1, 3)},
 			leader.Resumed{},
@@ -57,12 +57,12 @@ func TestMessagesPublishedAfterATakeoverAreNotFlagged(t *testing.T) {
 	for _, served := range []bool{true, false} { // whether the new leader serves the queue before the publish
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, leader.Config{})
-			at, o := r.connect("a", subscription(1, consumer(1)))
+			_, o := r.connect("a", subscription(1, consumer(1)))
 			r.publish("1", "2")
 			want(t, "before", o.take(), "1:subscribed <nil>", "1:1")
 			r.changeLeader(resumes)
 			synctest.Wait()
-			at, o = r.attach("b")
+			at, o := r.attach("b")
 			if served {
 				request(t, at, leader.Resumed{}, subscription(1, consumer(9)))
 				r.publish("3", "4")
@@ -208,12 +208,12 @@ func TestRepeatedRequeueCountsOnceAtANewLeader(t *testing.T) {
 			r := newRig(t, leader.Config{Log: log})
 			r.configure(queue.Settings{Quorum: true})
 			r.publish("1")
-			at, o := r.connect("a", subscription(1, consumer(1)))
+			_, o := r.connect("a", subscription(1, consumer(1)))
 			want(t, "first", o.take(), "1:subscribed <nil>", "1:1")
 			r.end()
 			r.start(leader.Config{Log: log})
 			resume := leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: seqs(1, 1)}
-			at, _ = r.attach("a")
+			at, _ := r.attach("a")
 			request(t, at, resume, leader.Resumed{})
 			synctest.Wait()
 			log.hold(true)
@@ -242,14 +242,14 @@ func TestResumingAStaleDeliveryDoesNotClaimTheMessage(t *testing.T) {
 		r.publish("1")
 		at, a := r.connect("a", subscription(1, consumer(1)))
 		want(t, "first", a.take(), "1:subscribed <nil>", "1:1")
-		bt, b := r.connect("b", subscription(2, consumer(1)))
+		_, b := r.connect("b", subscription(2, consumer(1)))
 		request(t, at, settle(1, 1, leader.Fail, 1, 1))
 		want(t, "second", b.take(), "2:subscribed <nil>", "2:1*")
 
 		r.changeLeader(resumes, "a", "b")
 		at, a = r.attach("a")
 		request(t, at, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(1), Held: seqs(1, 1)}, settle(1, 1, leader.Fail, 1, 1), leader.Resumed{})
-		bt, _ = r.attach("b")
+		bt, _ := r.attach("b")
 		ack := settleAgain(2, 1, leader.Ack, 1, 1)
 		request(t, bt, leader.Resume{Sub: 2, Queue: q1, Consumer: consumer(0), Held: ack.Spans}, leader.Resumed{})
 		want(t, "the edge that requeued it", a.take(), "settled 1")

@@ -178,7 +178,7 @@ func TestQueuesInUseAreNotReportedAsUnused(t *testing.T) {
 		r.changeLeader(resumes, "a", "b")
 		at, _ := r.attach("a")
 		request(t, at, leader.Resume{Sub: 1, Queue: q1, Cancelled: true, Get: true, Held: seqs(1, 1)}, leader.Resumed{})
-		bt, _ := r.connect("b")
+		r.connect("b")
 		synctest.Wait()
 		if len(r.unused.list()) > 0 {
 			t.Fatalf("unused: %v after a get", r.unused.list())
@@ -186,7 +186,7 @@ func TestQueuesInUseAreNotReportedAsUnused(t *testing.T) {
 		r.changeLeader(resumes, "a", "b")
 		at, _ = r.attach("a")
 		request(t, at, leader.Resume{Sub: 1, Queue: q1, Cancelled: true}, leader.Resumed{})
-		bt, _ = r.attach("b")
+		bt, _ := r.attach("b")
 		request(t, bt, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(1)}, leader.Resumed{})
 		synctest.Wait()
 		if len(r.unused.list()) > 0 {
