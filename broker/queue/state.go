@@ -219,7 +219,7 @@ func (s *State) publish(m moment, c Publish) Answer {
 				s.touch(q)
 			}
 		}
-		if s.load.owners != nil { // a section's flags do not show them
+		if s.load.owners != nil { // no section flag indicates owners
 			s.level = max(s.level, level.Third)
 		}
 		if len(out.refused) > before && len(c.Sections[i].Queues) > 1 { // a message is rejected if any of its queues rejects it

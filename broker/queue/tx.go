@@ -44,13 +44,13 @@ const (
 	TxAbort
 	// TxForget only applies Tx.Floor and Tx.Finished.
 	TxForget
-	// These are TxAbort for a part whose messages are lost. They count the messages in the ledger.
+	// These steps act like TxAbort for a part whose messages are lost, and count the messages in the ledger.
 	txAbortCorrupt
 	txAbortInRecovery
 )
 
-// Tx is the command for one step of a transaction. Its result is in Answer.Tx. Answer.Count is by how many
-// messages the queues have shrunk.
+// Tx is the command for one step of a transaction. Its result is in Answer.Tx. Answer.Count is the decrease in the
+// queues' message count.
 type Tx struct {
 	Step TxStep
 	ID   TxID
@@ -59,7 +59,7 @@ type Tx struct {
 	Floor uint64
 	// Finished lists transactions of the coordinator whose parts are all applied, so their decisions can be dropped.
 	Finished []uint64
-	// Peers are the participants for TxCommit, and only the primary for TxPrepare.
+	// Peers lists the participants in a TxCommit. In a TxPrepare, it lists only the primary.
 	Peers       []TxTarget
 	Settlements []TxSettlement // for TxCommit and TxPrepare
 	Refusal     TxRefusal      // for TxAbort

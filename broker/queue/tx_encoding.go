@@ -153,7 +153,8 @@ func (p *PreparedPart) append(dst []byte) []byte {
 	return dst
 }
 
-// restoreTransactions reads what transactions.append wrote. The queues are restored later, and find their holds then.
+// restoreTransactions decodes the output of transactions.append. Each queue is linked to its txHold when it is restored
+// later.
 func (s *State) restoreTransactions(r *reader) {
 	t := &s.txs
 	previous := uint64(0)

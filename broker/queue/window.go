@@ -30,7 +30,7 @@ const (
 type Deduplication struct {
 	TTL    uint32 // milliseconds
 	Size   uint32
-	Header string // holds the ID; "" is DeduplicationHeader
+	Header string // the header that holds the ID; "" means DeduplicationHeader
 }
 
 // Enabled reports whether duplicates are dropped.

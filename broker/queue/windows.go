@@ -118,9 +118,9 @@ func (q *Queue) NeedsTrim(now time.Time) bool {
 	return q.windows != nil && slices.ContainsFunc(q.windows.list, func(w *window) bool { return w.worthTrimming(now.UnixNano()) })
 }
 
-// TrimWindows releases deduplication state that no publish releases. Without an Exchange, it removes about TrimLimit
-// expired IDs at most. With one, it removes the queue's window for that exchange, which has been deleted. The answer's
-// Count is the number of removed IDs.
+// TrimWindows frees deduplication state without waiting for a publish. If Exchange is 0, it removes up to about
+// TrimLimit expired IDs. Otherwise it removes the queue's window for that deleted exchange. The answer's Count is the
+// number of removed IDs.
 type TrimWindows struct {
 	Queue    ID
 	Exchange uint64

@@ -18,7 +18,7 @@ var modelWindow = Deduplication{TTL: DefaultDeduplicationTTL, Size: 8}
 type sentID struct {
 	id       string // "": none
 	longer   bool   // it has a TTL of its own
-	exchange uint64 // whose window applies to queues 1 and 3; 0: none
+	exchange uint64 // the exchange whose window applies to queues 1 and 3; 0: none
 
 	windows []uint64 // the windows that apply in the current queue
 }
@@ -38,7 +38,7 @@ func (s *script) deduplication() (d Deduplication) {
 	return d
 }
 
-// identify gives a message an ID, unless the batch is to be one that level 1 supports.
+// identify gives a message an ID, unless the batch must stay compatible with level 1.
 func (s *script) identify(m *Message, identified bool) (sent sentID) {
 	if !identified {
 		return sent

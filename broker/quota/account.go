@@ -50,7 +50,7 @@ func (a *account) setLimits(l limits, now time.Time) {
 	a.wakeStorageWaiters()
 }
 
-// takeRate takes the tokens for one message, or puts the publish in line. *turn is its place, and nil if it has none.
+// takeRate takes the tokens for one message, or adds the publish to the wait queue. *turn is its entry there, or nil.
 func (a *account) takeRate(bytes int, turn *chan struct{}) Wait {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -125,7 +125,7 @@ func (a *account) wakeFirst() {
 	}
 }
 
-// takeStorage admits bytes if there is room for any.
+// takeStorage admits the bytes if any storage quota is left.
 func (a *account) takeStorage(bytes uint64) Wait {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -171,7 +171,7 @@ func (a *account) tick(now time.Time) Demand {
 	return Demand{a.buckets[messageRate].demand, a.buckets[byteRate].demand}
 }
 
-// update takes in the tenant's stored bytes in the cluster, and its demand on each of the other nodes.
+// update records the tenant's stored bytes in the cluster, and its demand on each of the other nodes.
 func (a *account) update(now time.Time, stored uint64, others []Demand) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -65,7 +65,7 @@ func (l *Limiter) Set(t Tenant, configured map[string]int64) {
 	wait.Signal(l.changed)
 }
 
-// Changed receives after Set has changed a quota. It is for the one goroutine that calls Tick.
+// Changed returns a channel that is signaled when Set changes a quota. Only the goroutine that calls Tick may read it.
 func (l *Limiter) Changed() <-chan struct{} { return l.changed }
 
 // Tenants lists the tenants that have a quota, in no order.

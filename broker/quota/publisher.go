@@ -10,7 +10,7 @@ type Publisher struct {
 	version  uint64
 	accounts [2]*account // nil for a tenant without quotas
 
-	// Of the publish that is being admitted.
+	// State of the publish that is being admitted.
 	paid int           // how many of the accounts have taken their tokens
 	turn chan struct{} // its place in line at accounts[paid], or nil
 }
@@ -47,7 +47,7 @@ func (p *Publisher) UserStorageLimited() bool {
 type Wait struct {
 	Cause *Cause
 	Ready <-chan struct{}
-	Retry time.Duration // if not 0, try again after this time even if Ready has not received
+	Retry time.Duration // if not 0, retry after this time even if Ready is not signaled
 }
 
 // Admit tries to admit a message with a body of this size that goes to a number of queues. It never blocks.

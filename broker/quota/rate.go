@@ -7,15 +7,15 @@ import (
 )
 
 const (
-	// burst is how much of its rate an unused bucket saves up.
+	// burst limits the tokens that an idle bucket accumulates.
 	burst = 100 * time.Millisecond
 	// minWait is the shortest wait for tokens. Messages then pass in small groups, which share a log entry and a sync.
 	minWait = 10 * time.Millisecond
 	// maxWait keeps the wait for a very large debt from overflowing.
 	maxWait = time.Minute
-	// saturation is the part of its share that a node must use to count as wanting more.
+	// saturation is the fraction of its share above which a node is assumed to need a larger share.
 	saturation = 0.9
-	// negligible is a rate that is reported as none.
+	// negligible is the threshold below which a rate is reported as 0.
 	negligible = 0.01
 )
 

@@ -1,16 +1,16 @@
 package quota
 
 const (
-	// recentIntervals is for how many intervals, the current one included, a node counts the bytes that it has
-	// admitted. By then they are committed and appear in their leader's report.
+	// recentIntervals is the number of intervals, including the current one, for which a node counts the bytes that it
+	// has admitted. After that they are committed and appear in their leader's report.
 	recentIntervals = 4
-	// warmupTicks is how often a node must have reported until it can expect all reports for a new quota.
+	// warmupTicks is the number of ticks after which a node can expect all reports for a new quota.
 	warmupTicks = 2
 )
 
 // storage is a node's view of a tenant's stored bytes.
 type storage struct {
-	reported uint64 // by all leaders
+	reported uint64 // bytes reported by all leaders
 	nodes    uint64 // number of nodes that may be admitting messages
 	recent   [recentIntervals]uint64
 	ticks    int // since the quota was set, up to warmupTicks

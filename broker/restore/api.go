@@ -20,7 +20,7 @@ func IDOf(h *backup.Header) uint64 { return max(binary.BigEndian.Uint64(h.ID[:])
 type Name struct {
 	VHost    string `json:"vhost"`
 	Name     string `json:"name"`
-	Exchange bool   `json:"exchange,omitempty"` // where messages are concerned, the exchange's hidden queue
+	Exchange bool   `json:"exchange,omitempty"` // names an exchange, whose messages are in its hidden queue
 }
 
 // NameOf returns the name of a backup's queue.
@@ -37,15 +37,15 @@ func (n Name) String() string {
 type Queue struct {
 	Name
 	Messages uint64 `json:"messages,omitempty"`
-	NextSeq  uint64 `json:"next_seq,omitempty"` // only of a stream
+	NextSeq  uint64 `json:"next_seq,omitempty"` // set only for a stream
 	Paused   bool   `json:"paused,omitempty"`
 
 	// Only a node that reports a Format accepts these.
-	SessionNextSeq       uint64 `json:"session_next_seq,omitempty"` // only of an MQTT session's queue
+	SessionNextSeq       uint64 `json:"session_next_seq,omitempty"` // set only for an MQTT session's queue
 	DeduplicationRecords uint64 `json:"deduplication_records,omitempty"`
 }
 
-// Records returns the number of records that follow the queue's own in the backup.
+// Records returns the number of records that follow the queue's header record in the backup.
 func (q Queue) Records() uint64 { return q.Messages + q.DeduplicationRecords }
 
 // QueueOf describes a section of a backup.

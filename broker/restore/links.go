@@ -90,7 +90,8 @@ func exportShovel(t *topology.Topology, cluster string, p topology.Parameter, c 
 	}
 }
 
-// checkpointLoader restores checkpoints. The definitions must be imported, and their streams must have begun.
+// checkpointLoader restores checkpoints. The definitions must already be imported, and the restore of the source
+// streams must have begun.
 type checkpointLoader struct {
 	service   *Service
 	backup    uint64

@@ -52,8 +52,8 @@ func (l *mqttLoader) addSession(ctx context.Context, s *backup.Session) error {
 	return nil
 }
 
-// attachOutbound assigns a session's outbound exchanges to its queue. If that has other sequence numbers than in the
-// backup, they would name other messages, so they are dropped and their messages are sent again.
+// attachOutbound assigns a session's outbound exchanges to its queue. If the queue's sequence numbers differ from the
+// backup's, the exchanges would refer to the wrong messages, so they are dropped and their messages are resent.
 func (l *mqttLoader) attachOutbound(ctx context.Context, s *backup.Session) error {
 	x := s.Exchanges
 	if len(x.Released)+len(x.Pinned) == 0 {

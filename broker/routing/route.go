@@ -93,7 +93,7 @@ type walk struct {
 	arrivals  int         // destinations visited, including duplicates
 	path      []*exchange // the exchanges reached, in order
 	seen      map[*exchange]struct{}
-	delayed   []queue.ID // hidden queues of x-delayed-message exchanges; unique, because path is
+	delayed   []queue.ID // hidden queues of x-delayed-message exchanges; like path, it has no duplicates
 	histories []queue.ID // hidden queues of x-recent-history exchanges
 	deferred  []deferredExchange
 

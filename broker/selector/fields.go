@@ -27,7 +27,7 @@ func (f *Fields) SetFloat(i int, x float64) { f.values[i] = float(x) }
 // SetString sets field i to a string.
 func (f *Fields) SetString(i int, s string) { f.values[i] = value{kind: kindString, text: s} }
 
-// SetOpaque sets field i to a value that is not null, but that no comparison is true for.
+// SetOpaque sets field i to a non-null value for which no comparison is true.
 func (f *Fields) SetOpaque(i int) { f.values[i] = value{kind: kindOpaque} }
 
 // Matches reports whether e is true, and resets all fields to null. work is an upper bound on the steps that were spent

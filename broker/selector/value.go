@@ -23,7 +23,7 @@ type value struct {
 	kind    kind
 	integer int64
 	float   float64 // finite
-	text    string  // of a string or a symbol
+	text    string  // value of a string or a symbol
 }
 
 // Booleans and the results of a division by zero are symbols. RabbitMQ represents them as Erlang atoms, which are

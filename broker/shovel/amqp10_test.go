@@ -80,7 +80,7 @@ func annotations(pairs ...string) []byte {
 }
 
 func TestTheBareMessagePassesByteForByte(t *testing.T) {
-	// No encoder would choose this symbolic descriptor and this wide string again.
+	// Re-encoding would change this symbolic descriptor and this non-minimal string encoding.
 	bare := slices.Concat([]byte("\x00\xa3\x14amqp:properties:list\xc0\x07\x01\xb1\x00\x00\x00\x01i"), section(wire10.CodeValue, wire10.Decimal32{1}))
 	footer := section(wire10.CodeFooter, wire10.Map{})
 	m, err := rewritten(t, keys{"dest-add-forward-headers": true},

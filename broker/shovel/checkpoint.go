@@ -23,7 +23,8 @@ type checkpoint struct {
 	Position    position `json:"position,omitzero"`
 }
 
-// usesJSON reports whether no node can misread a JSON checkpoint. Older releases read it only for src-delete-after.
+// usesJSON reports whether a JSON checkpoint is safe for all nodes. Older releases read checkpoints only for
+// src-delete-after.
 func (d *Definition) usesJSON(clusterLevel uint64) bool {
 	return d.deleteAfter == never || clusterLevel >= level.Fourth
 }

@@ -24,7 +24,7 @@ type subscription struct {
 	forward.Source
 	origin   origin.Origin
 	reported bool // origin is valid
-	isStream bool // for certain: an ordinary queue can also hold messages that have an offset header
+	isStream bool // known to be a stream; an offset header alone does not prove that
 }
 
 // subscribe opens the source. Unless start is nil, it replaces the configured x-stream-offset.
@@ -45,7 +45,7 @@ type cursor struct {
 	checked bool // the first delivery fits the position; used only by Receive
 
 	mu      sync.Mutex
-	head    mark             // behind the last delivery
+	head    mark             // position after the last delivery
 	unacked []markedDelivery // oldest first; bounded by the prefetch count
 }
 
@@ -71,7 +71,7 @@ func newCursor(d *Definition, saved position, now func() time.Time, logger *slog
 	return c
 }
 
-// safe returns the mark at which the next attempt misses nothing.
+// safe returns the mark from which the next attempt can resume without missing a message.
 func (c *cursor) safe() mark {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -199,7 +199,7 @@ func (d *Definition) parseDestination(f *fields) {
 	}
 }
 
-// sticky reports whether the shovel can miss messages when it moves to another node.
+// sticky reports whether the shovel should stay on its node, because it can miss messages during a move.
 func (d *Definition) sticky() bool {
 	return d.hasTemporaryQueue() || d.ackMode != forward.OnConfirm
 }

@@ -23,7 +23,7 @@ const (
 
 // The values of position.State. They are stored.
 const (
-	atTime   = "time"   // the source has not shown yet whether it is a stream
+	atTime   = "time"   // not yet known whether the source is a stream
 	atOffset = "offset" // the source is a stream, or its messages look as if it were
 	inQueue  = "queue"  // the source is not a stream
 )

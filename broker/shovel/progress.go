@@ -34,7 +34,7 @@ type progress struct {
 	conn   *amqpclient.Conn
 	queue  string
 
-	remaining int64 // at the start of the attempt; never, or queueLength until that is measured
+	remaining int64 // count at the start of the attempt, or the constant never, or queueLength until measured
 
 	emptySince time.Time // zero unless the queue was empty at the last check
 	emptyAcked int64     // the acknowledgements at emptySince

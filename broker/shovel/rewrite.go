@@ -49,7 +49,7 @@ func parseProperties(f *fields) (properties []property) {
 	return properties
 }
 
-// rewrite applies the destination's keys to a message. Whatever no key names stays as it is, byte for byte.
+// rewrite applies the definition's destination settings to a message. All other fields are preserved byte for byte.
 func (a *attempt) rewrite(m *forward.Message) error {
 	to := &a.destination
 	if to.protocol == amqp10 {

@@ -10,7 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// newSubscription reads the report of a Warren source. A broker without streams counts as having reported a queue.
+// newSubscription parses the origin that a Warren source reports. On a broker without streams, the source is known to
+// be a queue.
 func newSubscription(source forward.Source, report string, hasStreams bool) subscription {
 	o, reported := origin.Parse(report)
 	return subscription{Source: source, origin: o, reported: reported || !hasStreams, isStream: o.Stream != ""}

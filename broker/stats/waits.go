@@ -25,5 +25,5 @@ func (c WaitCause) String() string {
 // Waits counts the publishers that wait for one cause.
 type Waits struct {
 	Connections atomic.Int64 // waiting now
-	Nanoseconds atomic.Int64 // waited by all connections together
+	Nanoseconds atomic.Int64 // total wait time of all connections
 }

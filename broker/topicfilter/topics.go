@@ -65,9 +65,9 @@ func (t *Topics[V]) From(from string) iter.Seq2[string, V] {
 	}
 }
 
-// Match calls visit, in order, for the topics from the cursor from onward that match a valid filter. It examines
-// at most limit topics and returns the cursor to continue from, or "" at the end. The first cursor is "".
-// t may change between calls, but not during one. The empty filter matches every topic, including those with $.
+// Match calls visit, in order, for the topics that match a valid filter, starting at the given cursor. It examines at
+// most limit topics and returns the next cursor, or "" at the end. The first cursor is "". t may change between calls,
+// but not during one. The empty filter matches every topic, including those with $.
 func (t *Topics[V]) Match(filter, from string, limit int, visit func(V)) (next string) {
 	for from != pastEnd {
 		start := from

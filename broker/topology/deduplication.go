@@ -43,7 +43,7 @@ func onByArgument(args Arguments, user, operator *policy.Policy) bool {
 // Deduplication returns the window that the queues behind the exchange keep for it. It is zero for most exchanges.
 func (x *Exchange) Deduplication() queue.Deduplication { return x.deduplication }
 
-// asksForDeduplication reports whether the declaration of x asks for it, by its type or, as in LavinMQ, by an argument.
+// asksForDeduplication reports whether x requests deduplication, by its type or, as in LavinMQ, by an argument.
 func (x *Exchange) asksForDeduplication() bool {
 	on, _ := policy.DeduplicationSwitch(x.Arguments, nil, nil)
 	return on || x.RoutingType() == Deduplicating
@@ -108,9 +108,9 @@ func (t *Topology) checkDeduplicatingExchange(x *Exchange, at uint64) error {
 	return checkDeduplication(x.Arguments, byType, exchangeNamed(x.VHost, x.Name), at)
 }
 
-// checkDeduplicationEquivalent refuses a redeclaration that asks for other deduplication than the queue has, because
-// the client would rely on it in vain. Omitting the arguments is accepted, as in RabbitMQ. So is any redeclaration of
-// a queue from before level 3, which earlier levels accepted.
+// checkDeduplicationEquivalent rejects a redeclaration with different deduplication settings, because they would not
+// take effect. Omitting the arguments is accepted, as in RabbitMQ. Any redeclaration of a queue from before level 3 is
+// also accepted, as it was at earlier levels.
 func checkDeduplicationEquivalent(old, declared *Queue) error {
 	if !old.sinceLevel3 {
 		return nil

@@ -13,7 +13,7 @@ func (q *Queue) HasLegacyArguments() bool {
 	return !q.sinceLevel3 && (deduplicates || groups)
 }
 
-// HasLegacyArguments is like the method of Queue.
+// HasLegacyArguments is Queue.HasLegacyArguments for an exchange.
 func (x *Exchange) HasLegacyArguments() bool {
 	_, deduplicates := x.Arguments[policy.MessageDeduplication]
 	return !x.sinceLevel3 && deduplicates

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// fixedArguments hold as long as their queue lives; the other known arguments may change.
+// fixedArguments cannot change after a queue is declared. The other known arguments can.
 var fixedArguments = []string{
 	queueType, "x-max-priority", "x-single-active-consumer", "x-quorum-initial-group-size", "x-initial-cluster-size", "x-member-placement-tag", filterSize,
 }

@@ -70,7 +70,7 @@ func empty() *Topology {
 
 // Result is the result of a successful command.
 type Result struct {
-	Queue    *Queue    // DeclareQueue, ReviseQueue, PauseQueue: the queue as it is; DeleteQueue: the queue that went
+	Queue    *Queue    // the current queue after DeclareQueue, ReviseQueue or PauseQueue; the deleted one after DeleteQueue
 	Exchange *Exchange // the declared or deleted exchange
 	Created  bool      // the declaration created a new resource
 	Changes  []Change  // the resulting changes, in order

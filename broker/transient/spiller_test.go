@@ -127,7 +127,7 @@ func withSpiller(t *testing.T, test func(*testing.T, *spilling)) {
 	})
 }
 
-// send publishes one batch and lets the spiller do what it can.
+// send publishes one batch and waits until the spiller is idle.
 func (s *spilling) send(to []queue.ID, bodies ...[]byte) {
 	var b queue.Builder
 	for _, body := range bodies {

@@ -68,7 +68,7 @@ func SplitProperties(raw []byte) (PropertyPieces, error) {
 	return p, nil
 }
 
-// Join appends them, put together again. It refuses names beyond 255 octets and too many headers.
+// Join appends the reassembled properties. It rejects names over 255 bytes and too many headers.
 func (p *PropertyPieces) Join(dst []byte) ([]byte, error) {
 	flags := p.flags &^ (HasHeaders | HasReplyTo | HasExpiration)
 	if p.hadHeaders || len(p.Headers) > 0 {

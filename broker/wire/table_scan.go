@@ -25,7 +25,7 @@ var (
 // scan validates encoded entries without decoding them. With counting set, it also records the entry count of each
 // table and array, in encoding order, and estimates the memory of the decoded values.
 type scan struct {
-	signing  bool // see SignLongs
+	signing  bool // rewrite the type tag L to l; see SignLongs
 	counting bool
 	counts   []uint16
 	cost     int // octets of memory, estimated

@@ -22,7 +22,7 @@ func beginComposite(dst []byte, code uint64) composite {
 
 func (w *composite) end() []byte { return EndList(w.b[:w.keptLength], w.mark, w.keptCount) }
 
-// put takes w.b with one more field appended.
+// put records one more field. Its argument is w.b with that field appended.
 func (w *composite) put(b []byte) {
 	w.count++
 	if b[len(w.b)] != fcNull {
@@ -153,7 +153,7 @@ func (f *fields) next() Raw {
 	return nil
 }
 
-// must fails if the next field is null.
+// must records a decoding error if the next field is null.
 func (f *fields) must(name string) *fields {
 	if f.items.left == 0 || Raw(f.items.rest).IsNull() {
 		f.fail(InvalidField, "%s lacks the mandatory field %s", Name(f.code), name)
@@ -161,7 +161,7 @@ func (f *fields) must(name string) *fields {
 	return f
 }
 
-// check fails if the field r is present and not ok.
+// check records a decoding error if the field r is present but ok is false.
 func (f *fields) check(r Raw, ok bool, want string) {
 	if r != nil && !ok && f.err == nil {
 		f.fail(DecodeError, "field %d of %s is not a valid %s (its type is %s)", f.index, Name(f.code), want, r.Type())

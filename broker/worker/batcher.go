@@ -24,7 +24,7 @@ type batcher struct {
 
 type submission struct {
 	command workerstate.Command
-	done    func(error) // with ErrFenced if the command was refused; must not block
+	done    func(error) // receives ErrFenced if the command was refused; must not block
 }
 
 func (b *batcher) submit(c workerstate.Command, done func(error)) {

@@ -38,9 +38,9 @@ type slot struct {
 	reason     string
 	since      time.Time
 	attempt    *Handle // nil between attempts
-	forwarded  uint64  // by the attempts that have ended
+	forwarded  uint64  // messages forwarded by finished attempts
 	failures   uint64
-	cleanedUp  bool // by the last attempt
+	cleanedUp  bool // the last attempt called CleanedUp
 }
 
 // run is a series of attempts with one definition and one assignment. It ends only when it is stopped.
@@ -63,7 +63,7 @@ func (sl *slot) stop(cause error) {
 	}
 }
 
-// adopt sets what the next run uses. The slot must be idle.
+// adopt sets the configuration for the next run. The slot must be idle.
 func (sl *slot) adopt(d *defined, a workerstate.Assignment) {
 	sl.run = nil
 	sl.mu.Lock()

@@ -21,7 +21,7 @@ const (
 
 // Stats are a worker's counters.
 type Stats struct {
-	Forwarded uint64         // by an attempt; in a Report or Status, by all attempts since the worker came to its node
+	Forwarded uint64         // messages in one attempt; in a Report or Status, in all attempts on the current node
 	Pending   uint64         // received and not yet settled
 	Blocked   string         // "", "flow" or "blocked"
 	Failure   string         // if set, the worker is shown as Failed with this reason, while it reconnects within one attempt

@@ -16,11 +16,11 @@ import (
 )
 
 const (
-	// leaseCheck is how often a node with running workers checks its lease, and leaseRetry how often one without a
-	// lease does. A node without runnable workers has no timer.
+	// leaseCheck is the interval between lease checks on a node with running workers. leaseRetry replaces it while the
+	// node has no lease. A node without runnable workers has no timer.
 	leaseCheck = 500 * time.Millisecond
 	leaseRetry = 50 * time.Millisecond
-	// reconcileShare limits the time spent on reconciling to one part in this many while definitions keep changing.
+	// While definitions keep changing, reconciling takes at most 1/reconcileShare of the time.
 	reconcileShare = 20
 	// shutdownWait is how long a stopping node waits for its workers.
 	shutdownWait = 3 * time.Second
@@ -122,7 +122,7 @@ func (s *Supervisor) awaitChange(ctx context.Context, active bool) {
 // owns reports whether this node has held the lease recently enough to trust its copy of the assignments.
 func (s *Supervisor) owns() bool { return time.Since(s.verified) < workerstate.FenceAfter }
 
-// verify checks the lease, and then returns owns.
+// verify checks the lease, and then returns the result of s.owns.
 func (s *Supervisor) verify() bool {
 	if now := time.Now(); s.cfg.Store.Current() {
 		s.verified = now

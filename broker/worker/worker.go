@@ -76,7 +76,7 @@ type Spec struct {
 	ReconnectDelay time.Duration
 	// KeepCheckpoint keeps the checkpoint when the parameter changes.
 	KeepCheckpoint bool
-	// KeepCheckpointPrefix, unless it is empty, does the same only for a checkpoint that begins with it.
+	// KeepCheckpointPrefix, if set, is like KeepCheckpoint, but keeps only a checkpoint with this prefix.
 	KeepCheckpointPrefix string
 	// Sticky is for a worker that can miss messages when it stops. It is not moved merely to balance the nodes.
 	Sticky bool

@@ -56,7 +56,7 @@ func (p *parser) Scan(text string) (t syntax.Token, size int, problem string) {
 // startsName follows Java's rule for identifiers.
 func startsName(c rune) bool { return unicode.In(c, unicode.L, unicode.Nl, unicode.Sc, unicode.Pc) }
 
-// leadingName returns the characters at the start of text that can continue a name. Unlike in Java, a period is one.
+// leadingName returns the name characters at the start of text. Unlike in Java, they include the period.
 func leadingName(text string) string {
 	rest := strings.TrimLeftFunc(text, func(c rune) bool {
 		return startsName(c) || c == '.' || unicode.In(c, unicode.Nd, unicode.Mn, unicode.Mc)

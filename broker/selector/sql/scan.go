@@ -16,7 +16,7 @@ type token = syntax.Token
 
 var (
 	keywords = []string{"AND", "OR", "NOT", "LIKE", "IN", "IS", "NULL", "ESCAPE", "UTC"}
-	// reserved are the other words of the standard. Like keywords, they cannot be names in any case.
+	// reserved lists the standard's other reserved words. Like keywords, they cannot be names in upper or lower case.
 	reserved = []string{"TRUE", "FALSE", "EXISTS", "NAN", "INF", "LOWER", "UPPER", "LEFT", "RIGHT", "SUBSTRING", "DATE"}
 
 	// lexemes are tried in order.
