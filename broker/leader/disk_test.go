@@ -88,3 +88,37 @@ func TestOnlyItsOwnQueueWaitsForACorruptMessage(t *testing.T) {
 		})
 	}
 }
+
+func TestGroupsAndFiltersWaitForACorruptMessage(t *testing.T) {
+	for _, name := range []string{"filter", "groups", "groups with basic.get"} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var settings queue.Settings
+				if name != "filter" {
+					settings.GroupKey = queue.GroupByRoutingKey
+				}
+				g := newEdgeRig(t, &coldLog{repairedAt: time.Now().Add(time.Minute)}, settings)
+				g.publishKeyed("before cold clean")
+				early, late := "1:before", "1:cold 1:clean"
+				switch name {
+				case "filter":
+					g.consumeFiltered(1, 9, "color IS NULL")
+				case "groups":
+					g.consume(1, 9)
+				default:
+					g.do(leader.Get{Sub: 1, Queue: q1}, leader.Get{Sub: 1, Queue: q1})
+					early, late = "1:got true before left 2", "1:got true cold left 1"
+				}
+				time.Sleep(30 * time.Second)
+				select {
+				case <-g.done:
+					t.Fatal("the engine stopped")
+				default:
+				}
+				g.expect("before the repair", early)
+				time.Sleep(time.Minute)
+				g.expect("after the repair", late)
+			})
+		})
+	}
+}

@@ -36,6 +36,8 @@ type grouped struct {
 	now    time.Time
 	takers []*keyOwner // the consumers that have credit
 	share  int         // the average number of keys per consumer
+
+	unreadable bool // the last call of next stopped at a message that it could not read
 }
 
 // newGrouped turns groups on, or changes their key, while consumers may hold messages.
@@ -106,9 +108,13 @@ func (g *grouped) keyOf(seq uint64, m *queue.Message) keyID {
 
 // readKey reads a message to find its key.
 func (g *grouped) readKey(it *queue.Item) (keyID, bool) {
-	var m queue.Message
-	if !g.q.load(it, &m) {
+	m, fromDisk, err := g.q.env.Store.Message(it)
+	if err != nil { // the callers cannot wait for a repair, and an unknown key would break the order
+		g.q.env.Store.Fail(err, "queue", g.q.id, "seq", it.Seq)
 		return 0, false
+	}
+	if fromDisk {
+		g.q.host.CountRead()
 	}
 	return g.keyOf(it.Seq, &m), true
 }

@@ -84,7 +84,7 @@ func (g *grouped) get(c *Consumer) (d Delivery, _ outcome) {
 	switch {
 	case to != nil:
 		return d, found
-	case g.budget.spent():
+	case g.budget.spent(), g.unreadable:
 		return d, tryAgain
 	}
 	return d, empty
@@ -94,7 +94,8 @@ func (g *grouped) get(c *Consumer) (d Delivery, _ outcome) {
 // there is no such message, or if the pass must end before one is found.
 func (g *grouped) next(takers []*keyOwner, d *Delivery) *keyOwner {
 	q := g.q
-	for q.env.Loop.Err() == nil {
+	g.unreadable = false
+	for q.env.Loop.Err() == nil && !g.unreadable {
 		if g.budget.spent() {
 			q.continueScan()
 			return nil
@@ -118,6 +119,7 @@ func (g *grouped) next(takers []*keyOwner, d *Delivery) *keyOwner {
 				return nil
 			}
 			if !q.load(&it, &d.Message) {
+				g.unreadable = true
 				return nil
 			}
 			g.deliver(k, o, &it, d)
@@ -189,10 +191,13 @@ func (g *grouped) scanNext(takers []*keyOwner, idlest *keyOwner, d *Delivery) *k
 	} else {
 		skip = q.msgs.ExpireIfDue(&it)
 	}
-	g.cursor = it.Seq
 	if !skip {
-		skip = !q.load(&it, &d.Message)
+		g.unreadable = !q.load(&it, &d.Message)
+		if g.unreadable { // its key is unknown, so no later message may overtake it
+			return nil
+		}
 	}
+	g.cursor = it.Seq
 	if skip {
 		g.budget.skip(0)
 		return nil

@@ -54,12 +54,12 @@ func (q *Queue) continueScan() {
 	q.host.Schedule()
 }
 
-// load reads a message into m. If it cannot, it stops the engine, because another replica may have the message.
+// load reads a message into m. If it cannot, the caller must not skip the message; see Host.Unreadable.
 func (q *Queue) load(it *queue.Item, m *queue.Message) bool {
 	var fromDisk bool
 	var err error
 	if *m, fromDisk, err = q.env.Store.Message(it); err != nil {
-		q.env.Store.Fail(err, "queue", q.id, "seq", it.Seq)
+		q.host.Unreadable(it.Seq, err)
 		return false
 	}
 	if fromDisk {
