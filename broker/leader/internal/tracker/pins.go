@@ -10,7 +10,7 @@ import (
 // its transaction ends, whatever happens to its consumer. It is therefore not redelivered, expired, dropped or
 // purged. Most queues have none, and their pins are nil.
 type pins struct {
-	// pending has a Key for each pinned message. Its value is the outcome that applies if the transaction aborts,
+	// pending has a key for each pinned message. Its value is the outcome that applies if the transaction aborts,
 	// or 0 while the consumer still holds the message.
 	pending map[uint64]control.Fate
 	// orphans holds the pinned messages that no consumer holds.
