@@ -28,14 +28,14 @@ const (
 	// The pause between probes doubles from the minimum to the maximum.
 	firstCleanupPause = 5 * time.Millisecond
 	lastCleanupPause  = 250 * time.Millisecond
-	// maxScannedBindings and maxProbes bound the search for a binding that keeps an auto-delete
-	// exchange. If it finds none, the declare waits for the deletion of the queues that it saw.
+	// maxScannedBindings and maxProbes limit the search for a binding that keeps an auto-delete exchange alive. If no such
+	// binding is found, the declare waits until the queues found by the search are deleted.
 	maxScannedBindings = 64
 	maxProbes          = 4
 )
 
-// AwaitQueueCleanup returns when the named queue does not exist or is not about to be removed.
-// It fails with leader.ErrUnavailable when ctx ends first, or without a majority.
+// AwaitQueueCleanup blocks while the named queue is about to be removed. It fails with leader.ErrUnavailable if ctx is done
+// first or no majority is reachable.
 func (d *Definitions) AwaitQueueCleanup(ctx context.Context, vhost, name string) error {
 	return d.awaitCleanup(ctx, "queue", name, func() bool {
 		var q *topology.Queue
@@ -74,7 +74,7 @@ func (d *Definitions) AwaitExchangeCleanup(ctx context.Context, vhost, name stri
 
 func (d *Definitions) awaitCleanup(ctx context.Context, kind, name string, pending func() bool) error {
 	for pause := firstCleanupPause; ; pause = min(2*pause, lastCleanupPause) {
-		// Without a majority the declare fails as soon as any other change of definitions would.
+		// Without a majority, the declare must time out as quickly as any other change to the definitions.
 		deadline := time.Now().Add(metadataTimeout * 9 / 10)
 		if !pending() {
 			return nil
@@ -103,15 +103,15 @@ func (d *Definitions) removalPending(ctx context.Context, q *topology.Queue) boo
 	defer cancel()
 	r, err := d.cfg.Edge.Removal(ctx, q.ID, q.AutoDelete)
 	if err != nil {
-		// A transient queue is lost with its process. A replicated queue outlives its leader,
-		// and the next leader does not delete it because of consumers that it never saw.
+		// A transient queue is lost with its process. A replicated queue outlives its leader, and losing the old leader's
+		// consumers does not make the new leader auto-delete it.
 		return q.Group == TransientGroup
 	}
 	return r.Pending || r.Abandoned
 }
 
-// predatesRestart reports whether a transient exchange was declared before the whole cluster
-// restarted. It is removed when the last node has restarted or was given up (meta/lifetime.go).
+// predatesRestart reports whether a transient exchange was declared before a full cluster restart. Such an exchange is
+// removed once every node has restarted or been declared dead (meta/lifetime.go).
 func (d *Definitions) predatesRestart(x *topology.Exchange) bool {
 	return !x.Durable && slices.ContainsFunc(d.cfg.Meta.Nodes(), func(n meta.Node) bool {
 		return n.ID == d.cfg.Self.Node && x.Serial <= n.Since
@@ -120,8 +120,8 @@ func (d *Definitions) predatesRestart(x *topology.Exchange) bool {
 
 // bindingSearch searches for a binding that keeps an exchange from being auto-deleted.
 type bindingSearch struct {
-	kept    bool              // the exchange stays, whichever node has failed
-	queues  []*topology.Queue // otherwise it stays if one of these does; at most one per leader
+	kept    bool              // the exchange survives any node failure
+	queues  []*topology.Queue // if !kept, the exchange survives if any of these queues does; at most one per leader
 	targets []edge.Target     // the target of each queue
 	scanned int               // number of bindings scanned
 	visited []*topology.Exchange
@@ -152,11 +152,11 @@ func (s *bindingSearch) from(d *Definitions, t *topology.Topology, x *topology.E
 			s.queues, s.targets = append(s.queues, q), append(s.targets, target)
 		}
 	}
-	s.kept = s.kept || !bound // only the loss of a binding deletes it
+	s.kept = s.kept || !bound // auto-delete is triggered only by losing a binding
 }
 
-// renewExpiry makes a declare count as use of an existing queue that can expire. It returns false
-// if the queue has expired already, so that the declare has to be repeated.
+// renewExpiry resets the expiry timer of an existing queue, because a declare counts as use. It returns false if the queue
+// has already expired, in which case the declare must be retried.
 func (d *Definitions) renewExpiry(ctx context.Context, q *topology.Queue) (renewed bool, err error) {
 	if !settingsOf(d.cfg.Meta, q).Expires.Set {
 		return true, nil
@@ -168,7 +168,7 @@ func (d *Definitions) renewExpiry(ctx context.Context, q *topology.Queue) (renew
 	return err == nil, err
 }
 
-// redeclareQueue runs a declare so that the queue which it returns is not about to be removed.
+// redeclareQueue declares a queue and ensures that the returned queue is not about to be removed.
 func (d *Definitions) redeclareQueue(ctx context.Context, q *topology.Queue, declare func() (topology.Result, error)) (topology.Result, error) {
 	for pause := firstCleanupPause; ; pause = min(2*pause, lastCleanupPause) {
 		if err := d.AwaitQueueCleanup(ctx, q.VHost, q.Name); err != nil {

@@ -15,8 +15,8 @@ import (
 
 const (
 	clockCheckInterval = 2 * time.Second
-	clockStartWait     = 3 * time.Second // wait for more nodes' clocks if the known ones disagree
-	skewLimit          = time.Second     // more skew is logged
+	clockStartWait     = 3 * time.Second // how long to wait for more nodes if the known clocks disagree
+	skewLimit          = time.Second     // skew above this limit is logged
 	skewWarnInterval   = 10 * time.Minute
 )
 
@@ -87,7 +87,7 @@ func (c *Clock) logSkew() {
 	}
 }
 
-// AddMetrics adds nothing while there is no other clock to compare with.
+// AddMetrics adds the clock metrics, unless no other node's clock is available for comparison.
 func (c *Clock) AddMetrics(f *metrics.Families) {
 	if s, known := c.Skew(); known {
 		f.Gauge("warren_clock_skew_seconds", "Largest difference between the wall clocks of this node and its connected peers.", s.Spread.Seconds())

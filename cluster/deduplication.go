@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// trimAtOnce is about how many IDs one log entry removes from deduplication windows.
+// trimAtOnce is the approximate number of IDs that one log entry removes from deduplication windows.
 const trimAtOnce = 8 * queue.TrimLimit
 
 // trimWindows frees deduplication state that publishing would never free: the expired IDs of idle queues, and the
@@ -43,8 +43,8 @@ func (r *reconciler) expiredWindows() (trims []queue.Command) {
 	return trims
 }
 
-// obsoleteWindows finds the windows of exchanges that were deleted or turned off. This node's definitions may be older
-// than a window, so it checks again after a read barrier.
+// obsoleteWindows finds the deduplication windows of exchanges that were deleted or no longer deduplicate. It rechecks after
+// a read barrier, because this node's definitions may be older than a window.
 func (r *reconciler) obsoleteWindows(ctx context.Context) ([]queue.Command, error) {
 	var windows []queue.TrimWindows
 	r.log.Locked(func(s *queue.State) {

@@ -100,10 +100,10 @@ func (d *Definitions) Changed(changes []topology.Change) {
 	}
 }
 
-// View shows the definitions as this node knows them.
+// View calls f with this node's copy of the definitions.
 func (d *Definitions) View(f func(*topology.Topology)) { d.cfg.Meta.View(f) }
 
-// Current is a read barrier. Afterward, View shows every change that any node had shown before the call.
+// Current is a read barrier. After it returns, View reflects every change visible on any node before the call.
 func (d *Definitions) Current(ctx context.Context) error {
 	if err := d.cfg.Meta.Current(ctx); err != nil {
 		return fmt.Errorf("%w: %w", leader.ErrUnavailable, err)
@@ -172,8 +172,8 @@ func (d *Definitions) declareQueue(ctx context.Context, c topology.DeclareQueue)
 	if err != nil || !r.Created {
 		return r, err
 	}
-	// Until it is configured, the group knows the queue only from publishes. If this fails, the reconciler configures
-	// it.
+	// Send the queue's settings to its group, which otherwise learns of the queue only from publishes. If this fails, the
+	// reconciler configures the queue later.
 	if err := d.configure(ctx, r.Queue); err != nil {
 		return r, fmt.Errorf("queue %q was declared but is not ready yet: %w", r.Queue.Name, err)
 	}
@@ -255,9 +255,9 @@ func (d *Definitions) placementOptions(q *topology.Queue) (locator string, size 
 	return cmp.Or(locator, d.cfg.Locator), min(cmp.Or(size, d.cfg.GroupSize), meta.MaxReplicas)
 }
 
-// placeReplicated picks a group of the given size for a queue, on the client's node or on any node, according to
-// locator. Groups of the default size are created when nodes join. Others are created on demand, one per node whose
-// clients request them. A leaderless group gets no queue, because it may have lost its majority permanently.
+// placeReplicated picks a group of the given size for a queue, on the client's node or any node, according to locator.
+// Default-size groups are created when nodes join, and other sizes on demand, one group per requesting node. Leaderless
+// groups are skipped, because they may have permanently lost their majority.
 func (d *Definitions) placeReplicated(ctx context.Context, locator string, size int) (group uint64, err error) {
 	anywhere := locator != "" && locator != "client-local"
 	for tries := 0; ; tries++ {
@@ -368,7 +368,7 @@ func (d *Definitions) Counts(ctx context.Context, id queue.ID) (leader.Counts, e
 	return d.cfg.Edge.Counts(ctx, id)
 }
 
-// Unused is called when a queue loses its last consumer, and deletes it if it is auto-delete. It never blocks.
+// Unused is called when a queue loses its last consumer. It schedules any auto-deletion and never blocks.
 func (d *Definitions) Unused(id queue.ID) { d.unused.add(id, false) }
 
 // Expired schedules the deletion of a queue that has been unused for its expiry time. It never blocks.
@@ -408,8 +408,7 @@ func (d *Definitions) deleteExpired(ctx context.Context, q *topology.Queue) erro
 	return err
 }
 
-// Led reports whether a queue is led by this process, as far as it knows. It calls
-// nothing that changes definitions.
+// Led reports whether this process believes that it leads the queue. Led never changes the definitions.
 func (d *Definitions) Led(id queue.ID) bool {
 	d.mu.Lock()
 	group, replicated := d.groups[id]

@@ -23,7 +23,7 @@ type grouped struct {
 
 func (g grouped) Groups() []meta.GroupInfo { return g.groups }
 
-// A queue is not given to a group that has no leader, though it is the emptiest.
+// A queue is not placed in a leaderless group, even if that group has the fewest queues.
 func TestQueuesAreNotPlacedInLeaderlessGroups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leaders := map[uint64]string{1: "", 2: "b"} // leaders of the groups with a local replica

@@ -94,8 +94,8 @@ func (g *Groups) pass(ctx context.Context) (again bool) {
 	return again
 }
 
-// hold opens this node's replica of a group, or discards it if it no longer belongs here. It reports whether the node
-// has a replica.
+// hold opens this node's replica of a group, or discards a replica that is no longer assigned here. It reports whether the
+// node has a replica.
 func (g *Groups) hold(ctx context.Context, info meta.GroupInfo) bool {
 	hosts, err := info.Hosts(g.self), error(nil)
 	switch {

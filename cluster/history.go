@@ -97,8 +97,8 @@ func (c confirmed) Confirmed(tags []uint64, err error) {
 	}
 }
 
-// readHistory returns the messages of a history in order, without removing them. Readers take turns, because one would
-// miss the messages that another holds.
+// readHistory returns the messages of a history queue in order, without removing them. Reads are serialized, because a reader
+// would miss the messages that a concurrent reader holds unacknowledged.
 func (d *Definitions) readHistory(ctx context.Context, history queue.ID) ([]queue.Message, error) {
 	for {
 		counts, err := d.Counts(ctx, history)

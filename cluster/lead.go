@@ -53,8 +53,8 @@ func (l *Leading) Lead(ctx context.Context, group, term uint64, log leader.Log) 
 	}
 }
 
-// settled waits until every earlier proposal is applied or can no longer be. The next engine must not act on a
-// state that the previous engine's proposals can still change.
+// settled waits until every earlier proposal has been applied or has definitely failed. The next engine must not act on state
+// that the previous engine's proposals can still change.
 func settled(ctx context.Context, log leader.Log) {
 	done := make(chan struct{})
 	log.Propose(queue.EncodeCommands(), func([]queue.Answer, error) { close(done) })

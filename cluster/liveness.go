@@ -9,21 +9,21 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// Peer is a process of another node, as membership sees it.
+// Peer is another node's process, as reported by cluster membership.
 type Peer struct {
 	ID    leader.EdgeID
 	Alive bool
 }
 
-// Liveness knows which processes can still hold deliveries.
+// Liveness tracks which processes may still hold unacknowledged deliveries.
 //
-// Gossip can report a live process as dead, above all while a partition heals. Gone and Edges
-// follow gossip and are hints. Decisions about messages use Exited and Holders.
+// Gossip can report a live process as dead, especially while a partition heals. Gone and Edges rely on gossip, so they are
+// only hints. Decisions about messages use Exited and Holders.
 type Liveness struct {
 	Self leader.EdgeID
-	// Peers returns the processes that membership knows.
+	// Peers returns the processes in the membership list.
 	Peers func() []Peer
-	// Registered lists the processes in the meta group. Alive is false for those that it has declared dead.
+	// Registered lists the processes registered with the meta group. Alive is false for processes declared dead.
 	Registered func() []Peer
 	// Connected reports whether the link to a node is up.
 	Connected func(serverID string) bool
@@ -50,8 +50,8 @@ func (l *Liveness) Dead(serverID string) {
 	l.dead[serverID] = epoch
 }
 
-// Up records that serverID responds again. The process that exited may have been older than the one that membership
-// reported.
+// Up records that serverID is responding again. An earlier call to Dead may have been about an older process than the one in
+// the membership list.
 func (l *Liveness) Up(serverID string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -72,16 +72,16 @@ func (l *Liveness) Left(e leader.EdgeID) {
 // recoveryTime is how long the remaining connections may take to recover once the first one has.
 const recoveryTime = 5 * time.Second
 
-// Stable reports that no link has come up recently. Otherwise a partition may be healing,
-// and a node that does not respond yet may do so in a moment.
+// Stable reports whether no link has come up recently. A new link suggests that a partition is healing, so an unresponsive
+// node may be about to respond.
 func (l *Liveness) Stable() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return time.Since(l.up) >= recoveryTime
 }
 
-// Exited reports that a process can no longer serve clients: it was seen to end, it announced
-// its shutdown, or its node has restarted.
+// Exited reports whether a process can no longer serve clients: its exit was detected, it announced its shutdown, or its node
+// has restarted.
 func (l *Liveness) Exited(e leader.EdgeID) bool {
 	if e.Node == l.Self.Node {
 		return e != l.Self
@@ -93,8 +93,8 @@ func (l *Liveness) Exited(e leader.EdgeID) bool {
 		slices.ContainsFunc(l.Peers(), func(p Peer) bool { return p.ID.Node == e.Node && p.ID.Epoch > e.Epoch })
 }
 
-// Holders lists the processes that a new leader must wait for, including this one. It omits a process only if that has
-// exited, or if the meta group has declared it dead and this node cannot reach it either.
+// Holders lists the processes that a new leader must wait for, including the local one. A process is omitted only if it has
+// exited, or if it is both declared dead by the meta group and unreachable from this node.
 func (l *Liveness) Holders() []leader.EdgeID {
 	newest := make(map[string]Peer)
 	for _, p := range slices.Concat(l.Registered(), l.Peers()) {
@@ -120,7 +120,7 @@ func (l *Liveness) Ended(e leader.EdgeID) bool {
 	return dead && e.Epoch <= epoch && e != l.Self
 }
 
-// Gone reports that a process has ended, or that gossip does not see it.
+// Gone reports whether a process has exited or is not alive according to gossip.
 func (l *Liveness) Gone(e leader.EdgeID) bool {
 	if e == l.Self {
 		return false
@@ -139,7 +139,7 @@ func (l *Liveness) Gone(e leader.EdgeID) bool {
 	return true
 }
 
-// Edges lists the processes that gossip sees, this one included.
+// Edges lists the processes that are alive according to gossip, including the local one.
 func (l *Liveness) Edges() []leader.EdgeID {
 	edges := []leader.EdgeID{l.Self}
 	for _, p := range l.Peers() {

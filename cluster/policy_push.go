@@ -18,8 +18,8 @@ import (
 // policyTimeout bounds how long a change of policies waits for one queue. It is longer than an election.
 const policyTimeout = 3 * time.Second
 
-// affectedQueues returns the queues that must confirm a command. A policy that is set to its current value may be
-// the retry of a request that failed, so all queues that it applies to must confirm it.
+// affectedQueues returns the queues whose leaders must acknowledge a command. Even if a policy is unchanged, all its queues
+// are included, because the command may be a retry of a failed request.
 func (d *Definitions) affectedQueues(c topology.Command, changes []topology.Change) (queues []*topology.Queue) {
 	for _, change := range changes {
 		if change.Kind == topology.QueueChanged {
@@ -44,11 +44,11 @@ func (d *Definitions) affectedQueues(c topology.Command, changes []topology.Chan
 	return queues
 }
 
-// pushSettings sends the current settings of queues to their leaders. It returns policy.ErrPending unless
-// all confirm them: a group that seems to be down may have a leader behind a partition, which still discards
-// messages under the old settings.
+// pushSettings sends the queues' current settings to their leaders. It returns policy.ErrPending unless every leader
+// acknowledges. A group that seems to be down may have a partitioned leader that is still discarding messages under the old
+// settings.
 func (d *Definitions) pushSettings(ctx context.Context, queues []*topology.Queue) error {
-	byTarget := make(map[edge.Target][]queue.ID) // so that a target that is down delays no other
+	byTarget := make(map[edge.Target][]queue.ID) // grouped so that an unreachable target does not delay the others
 	for _, q := range queues {
 		byTarget[targetOf(q)] = append(byTarget[targetOf(q)], q.ID)
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/cluster/edge"
 )
 
-// The leader has no reconciler, so it learns of a policy only from the node that changes it.
+// No reconciler runs in this test, so the queue leader learns of a policy change only if the change is pushed to it.
 func TestAPolicyChangeSucceedsOnlyWhenItIsInEffect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		top, logger := topology.New(), slog.New(slog.DiscardHandler)

@@ -85,7 +85,7 @@ type plan struct {
 	configure map[queue.ID]queue.Settings
 	forget    []queue.ID
 	unseal    []queue.ID
-	early     bool // the group has queues that this node's definitions do not have yet
+	early     bool // the group has queues that are not in this node's definitions yet
 }
 
 // run reconciles until ctx ends.
@@ -152,10 +152,9 @@ func (r *reconciler) pass(ctx context.Context) error {
 	return err
 }
 
-// unseal reopens queues whose deletion has failed. A deletion with an unknown outcome may still be committed,
-// and would then take newly confirmed messages with it. So unseal runs a read barrier first. After it, the
-// deletion is either visible or never will be, unless a leader has kept it uncommitted in its log all this time
-// and commits it later.
+// unseal reopens queues whose deletion has failed. A deletion with an unknown outcome may still commit, which would delete
+// newly confirmed messages, so unseal runs a read barrier first. A deletion that is not visible after the barrier will never
+// commit, unless a leader has held the entry uncommitted in its log the whole time and commits it later.
 func (r *reconciler) unseal(ctx context.Context, queues []queue.ID) error {
 	if len(queues) == 0 {
 		return nil
@@ -169,7 +168,7 @@ func (r *reconciler) unseal(ctx context.Context, queues []queue.ID) error {
 	return forEach(slices.Values(queues), func(id queue.ID) error { return r.engine.Unseal(ctx, id) })
 }
 
-// forEach calls do for each queue, with bounded concurrency, and returns the first error.
+// forEach runs the callback for each queue, with bounded concurrency, and returns the first error.
 func forEach(queues iter.Seq[queue.ID], do func(queue.ID) error) error {
 	var running sync.WaitGroup
 	var failed atomic.Pointer[error]
@@ -235,8 +234,8 @@ func (r *reconciler) changes(noted map[queue.ID]struct{}) (p plan) {
 	return p
 }
 
-// differences compares all queues. An undefined queue counts as deleted only if this node's definitions have already
-// assigned its ID, because they may lag behind the node that declared it.
+// differences compares all queues with their definitions. A queue without a definition counts as deleted only if its ID is
+// already allocated in the local definitions, which may lag behind the node that declared the queue.
 func (r *reconciler) differences(now time.Time) (p plan) {
 	missing, given := r.defined()
 	r.log.Locked(func(s *queue.State) {

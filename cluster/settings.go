@@ -12,12 +12,12 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
-// A queue's settings reach its group in two ways. The node that changes a definition sends them before it responds,
-// so they are in effect even if the group's leader lags behind the meta group. The leader's reconciler repairs
-// whatever that misses. Both attach a revision, and the group keeps the settings with the highest one.
+// A queue's settings reach its group in two ways. The node that changes a definition pushes the settings before it responds,
+// so they take effect even if the group's leader lags behind the meta group. The leader's reconciler makes up for missed
+// pushes. Every update carries a revision, and the highest revision wins.
 
-// configure sends a queue's current settings to its group. A queue that has been deleted meanwhile
-// is no error: the change that is being completed came before the deletion.
+// configure sends a queue's current settings to its group. It is not an error if the queue has since been deleted, because
+// the settings change preceded the deletion.
 func (d *Definitions) configure(ctx context.Context, q *topology.Queue) error {
 	c, defined := currentSettings(d.cfg.Meta, q.ID)
 	if !defined {
@@ -42,8 +42,8 @@ func currentSettings(m Meta, id queue.ID) (c queue.Revise, defined bool) {
 	return c, defined
 }
 
-// configureCurrent configures queues after a read barrier. Revisions alone are not enough: a group may never have
-// seen a policy that was set and removed, and this node's definitions may be from between the two.
+// configureCurrent configures queues after a read barrier. Comparing revisions is not enough: if a policy was set and then
+// removed without reaching the group, stale local definitions could still apply that policy.
 func (r *reconciler) configureCurrent(ctx context.Context, queues map[queue.ID]queue.Settings) error {
 	if len(queues) == 0 {
 		return nil

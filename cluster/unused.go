@@ -16,12 +16,12 @@ const (
 	lastUnusedPause  = 30 * time.Second
 )
 
-// unused holds the queues that are waiting to be deleted because they are not in use. Each queue appears once,
-// however often it is reported. A deletion is retried with increasing pauses until it succeeds, because many
-// can pile up while there is no majority.
+// unused holds the queues that are waiting to be deleted because they are not in use. Each queue appears once, however often
+// it is reported. Deletions are retried until they succeed, with backoff because many deletions can pile up while there is no
+// majority.
 //
-// A queue is reported either because it lost its last consumer or because it expired. The expired flag means
-// that the latest report was an expiry.
+// A queue is reported either because it lost its last consumer or because it expired. The expired flag means that the latest
+// report was an expiry.
 type unused struct {
 	try    func(ctx context.Context, id queue.ID, expired bool) error
 	logger *slog.Logger

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// runUnused runs an unused in virtual time, calls f, and stops it.
+// runUnused runs the unused-queue deleter in virtual time for the duration of f.
 func runUnused(t *testing.T, try func(context.Context, queue.ID, bool) error, f func(*unused)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {

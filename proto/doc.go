@@ -1,6 +1,6 @@
-// Package pb is what nodes say to each other, generated from the .proto files
-// beside it: the services between nodes, and the entries and snapshots of the meta group.
+// Package pb contains the code generated from the .proto files in this directory: the gRPC services
+// between nodes, and the log entries and snapshots of the meta group.
 //
-// Only cluster's packages use it, and hand plain values on. Its messages come
-// from other nodes: whoever takes one checks it before believing it.
+// Only the packages under cluster use it, and they pass plain Go values to other packages.
+// These messages come from other nodes, so receivers must validate them.
 package pb

@@ -14,13 +14,13 @@ type Channel struct {
 	id       uint16
 	calling  chan struct{} // holds a token during a call, because AMQP allows one at a time
 	done     chan struct{}
-	released chan struct{} // closed when the server has no such channel anymore
+	released chan struct{} // closed once the channel is gone on the server
 
 	in incoming // used only by the reader
 
 	mu        sync.Mutex // taken before the outbox's lock, so that no frame follows channel.close
 	err       error
-	reply     chan<- reply // nil unless a call waits
+	reply     chan<- reply // nil unless a call is waiting
 	consumers map[string]*Consumer
 	lastTag   int // counter for generated consumer tags
 	confirms  confirms
@@ -76,7 +76,7 @@ func Call[R wire.Method](ctx context.Context, ch *Channel, request wire.Method) 
 	return m, err
 }
 
-// Do is Call for a request whose reply carries nothing of interest.
+// Do is like Call but discards the reply.
 func (ch *Channel) Do(ctx context.Context, request wire.Method) error {
 	_, err := ch.call(ctx, request)
 	return err
@@ -125,7 +125,7 @@ func (ch *Channel) roundTrip(ctx context.Context, request wire.Method) (reply, e
 }
 
 // Close closes the channel, which requeues its unacknowledged deliveries. A nil result means that the server has
-// processed all that was sent on it. If the channel had ended before, the result is the reason.
+// processed everything sent on the channel. If the channel has already ended, Close returns the cause.
 func (ch *Channel) Close(ctx context.Context) error {
 	ch.startClose(ErrClosed)
 	select {
@@ -145,7 +145,7 @@ func (ch *Channel) Close(ctx context.Context) error {
 func (ch *Channel) startClose(reason error) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	// If that cannot be buffered, the connection is closing or stuck, and takes the channel with it.
+	// Buffering fails only if the connection is closing or stuck, which ends the channel anyway.
 	_ = ch.sendLocked(&wire.ChannelClose{ReplyCode: wire.ReplySuccess, ReplyText: "OK"})
 	ch.endLocked(reason)
 	ch.conn.StartFlush()
@@ -155,7 +155,7 @@ func (ch *Channel) closedByServer(m *wire.ChannelClose) error {
 	reason := &Error{Code: m.ReplyCode, Text: m.ReplyText}
 	ch.mu.Lock()
 	if ch.err == ErrClosed {
-		ch.err = reason // the closes crossed, so the server has refused something that was sent before
+		ch.err = reason // both sides closed at once: the server rejected an earlier method
 	}
 	ch.endLocked(reason)
 	ch.mu.Unlock()
@@ -168,7 +168,7 @@ func (ch *Channel) closedByServer(m *wire.ChannelClose) error {
 	return err
 }
 
-// release frees the channel's number. It runs on the reader.
+// release frees the channel number. It runs on the reader goroutine.
 func (ch *Channel) release() {
 	ch.conn.mu.Lock()
 	defer ch.conn.mu.Unlock()

@@ -60,7 +60,7 @@ func expect[M wire.Method](s *script) (none M) {
 	}
 }
 
-// greet runs the handshake, and returns the login.
+// greet runs the handshake and returns the client's connection.start-ok.
 func (s *script) greet() *wire.ConnectionStartOk {
 	if _, err := s.frames.ReadGreeting(); err != nil {
 		return nil

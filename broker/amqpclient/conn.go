@@ -36,7 +36,7 @@ type Conn struct {
 
 	out        *outbox
 	backlog    atomic.Int64  // bytes of the deliveries in all inboxes
-	readerWake chan struct{} // the backlog has shrunk, or closing is set
+	readerWake chan struct{} // signaled when the backlog shrinks or c.closing is set
 	closing    atomic.Bool
 	running    sync.WaitGroup
 	done       chan struct{}
@@ -189,7 +189,7 @@ func (c *Conn) fail(err error) {
 	c.socket.Close()
 }
 
-// end ends the connection and its channels. The first reason counts.
+// end ends the connection and its channels. Only the first error is kept.
 func (c *Conn) end(err error) {
 	c.mu.Lock()
 	if c.err != nil {

@@ -23,13 +23,13 @@ type Delivery struct {
 	Redelivered bool
 }
 
-// deliveryOverhead is about the memory that a delivery takes besides its strings and bytes.
+// deliveryOverhead is the approximate memory use of a delivery, excluding its strings and byte slices.
 const deliveryOverhead = 128
 
 // Consumer receives the deliveries of one basic.consume.
 //
-// The connection is not read while backlogBytesMax of deliveries wait in its inboxes. Replies and confirms then wait
-// too, so a goroutine must not depend on them before it takes the next deliveries.
+// The connection stops reading while its inboxes hold backlogBytesMax bytes of deliveries. This also delays replies
+// and confirms, so a goroutine must not wait for either before it takes the next deliveries.
 type Consumer struct {
 	*Inbox[Delivery]
 	ch    *Channel
@@ -83,7 +83,7 @@ func (ch *Channel) adoptTag(tag string) {
 // Tag returns the consumer tag.
 func (k *Consumer) Tag() string { return k.tag }
 
-// Cancel asks the server to stop, and does not wait. The inbox yields the deliveries that are on their way, and then ErrCanceled.
+// Cancel sends basic.cancel and does not wait. The inbox yields the in-flight deliveries, and then ErrCanceled.
 func (k *Consumer) Cancel() error {
 	defer k.ch.conn.StartFlush()
 	return k.ch.Send(&wire.BasicCancel{ConsumerTag: k.tag})
@@ -96,7 +96,7 @@ func (ch *Channel) deliver(tag string, d Delivery) error {
 	case k != nil:
 		k.put(d, deliveryOverhead+len(d.Exchange)+len(d.RoutingKey)+len(d.Properties)+len(d.Body))
 	default:
-		// The consumer is canceled. If the delivery were dropped, a later ack with multiple would cover it.
+		// The consumer is canceled. If the delivery were just dropped, a later multiple ack would acknowledge it.
 		defer ch.conn.StartFlush()
 		return ch.sendLocked(&wire.BasicReject{DeliveryTag: d.Tag, Requeue: true})
 	}

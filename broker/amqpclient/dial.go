@@ -11,12 +11,12 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Dialer opens network connections. *net.Dialer is one.
+// Dialer opens network connections. It is implemented by *net.Dialer.
 type Dialer interface {
 	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// DialFunc is a function that is a Dialer.
+// DialFunc adapts a function to the Dialer interface.
 type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
 // DialContext calls f.

@@ -141,7 +141,7 @@ func (l *link) handshake(u URI, name string, attach *wire10.Attach) (*wire10.Att
 	information, _ := open.Properties.Get("information")
 	l.hasStreams = hasStreams(product, information)
 	if !l.hasStreams && attach.Role == wire10.Receiver {
-		attach.Source.Filter = nil // a stream offset, for which another broker may refuse the link
+		attach.Source.Filter = nil // drop the stream offset, which other brokers may reject
 	}
 	l.frameMax = int(min(frameMax, open.MaxFrameSize))
 	if open.IdleTimeout > 0 {
@@ -168,7 +168,7 @@ func (l *link) handshake(u URI, name string, attach *wire10.Attach) (*wire10.Att
 	return reply, nil
 }
 
-// expectHeader does not quote what it reads, which may come from any service that listens on the port.
+// expectHeader keeps the received bytes out of its errors, because any service could be listening on the port.
 func expectHeader(in io.Reader, want string) error {
 	got := make([]byte, len(want))
 	_, err := io.ReadFull(in, got)

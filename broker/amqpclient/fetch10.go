@@ -5,9 +5,10 @@ import (
 	"errors"
 )
 
-// Fetch asks for up to n messages that are available now, and passes them to each as they arrive. The receiver must
-// have a prefetch of 0, so that it grants no other credit. Close then leaves unsettled deliveries to the server, which
-// requeues them at the front, whereas RabbitMQ can move a released message to the back of a quorum queue.
+// Fetch requests up to n currently available messages and passes them to the callback as they arrive. The receiver
+// must have a prefetch of 0, so that it grants no other credit. After a Fetch, Close does not release unsettled
+// deliveries, so the server requeues them at the front. (RabbitMQ can move a released message to the back of a
+// quorum queue.)
 func (r *Receiver) Fetch(ctx context.Context, n int, each func([]Transfer) error) error {
 	r.mu.Lock()
 	r.credit = uint32(n)

@@ -41,7 +41,7 @@ func (c *Conn) handshake(l Login) error {
 	}
 	start, err := exchange[*wire.ConnectionStart](c, []byte(wire.ProtocolHeader))
 	if err != nil {
-		// The error of a decoder would quote the bytes of whichever service listens on that port.
+		// A decoding error would leak bytes from whatever service is listening on the port.
 		if _, malformed := errors.AsType[*wire.Error](err); malformed {
 			err = errors.New("unexpected response")
 		}
@@ -96,7 +96,7 @@ func (l Login) startOk(offered []string) (*wire.ConnectionStartOk, error) {
 		if err != nil {
 			return nil, err
 		}
-		m.Response = table[4:] // without its length
+		m.Response = table[4:] // strip the length prefix
 	}
 	return m, nil
 }
@@ -118,7 +118,7 @@ func exchange[M wire.Method](c *Conn, frames []byte) (reply M, err error) {
 	case M:
 		return m, nil
 	case *wire.ConnectionClose:
-		_, _ = c.stream.Write(wire.AppendMethodFrame(nil, 0, &wire.ConnectionCloseOk{})) // the server's reason matters more
+		_, _ = c.stream.Write(wire.AppendMethodFrame(nil, 0, &wire.ConnectionCloseOk{})) // report the server's error instead
 		return reply, &Error{Code: m.ReplyCode, Text: m.ReplyText, Connection: true}
 	}
 	return reply, protocolError("unexpected %s", m.Name())

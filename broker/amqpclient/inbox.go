@@ -14,7 +14,7 @@ type Inbox[T any] struct {
 
 	mu    sync.Mutex
 	items []T
-	bytes int64 // the items' part of the connection's backlog
+	bytes int64 // size of the items, counted in the connection's backlog
 	err   error
 }
 
@@ -61,7 +61,7 @@ func (b *Inbox[T]) put(item T, bytes int) {
 	wait.Signal(b.ready)
 }
 
-// end takes the remaining items out of the backlog, because the reader must not wait for an inbox that may be abandoned.
+// end subtracts the remaining items from the backlog, so that an abandoned inbox cannot block the reader.
 func (b *Inbox[T]) end(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

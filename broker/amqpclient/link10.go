@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// sessionWindow leaves flow control to link credit.
+	// sessionWindow is large enough that only link credit limits the flow.
 	sessionWindow = math.MaxInt32
-	// sectionBytesMax is the room in a message for the sections other than the body.
+	// sectionBytesMax is the size allowance for a message's non-body sections.
 	sectionBytesMax = 1 << 20
-	// terminusDurable makes a server that declares a queue for an address declare a durable one.
+	// terminusDurable requests a durable queue from servers that create the queue on attach.
 	terminusDurable = 1
 
 	mainHandle  = 0
@@ -72,7 +72,7 @@ func (l *link) notifyLocked() {
 	l.changed = make(chan struct{})
 }
 
-// waitLocked waits until ready is true, the link fails or ctx ends. It releases mu meanwhile.
+// waitLocked waits until ready returns true, the link fails or ctx ends. It releases mu while waiting.
 func (l *link) waitLocked(ctx context.Context, ready func() bool) error {
 	for !ready() {
 		if l.err != nil {
@@ -222,7 +222,7 @@ func (l *link) sessionFlow(f *wire10.Flow) {
 // remaining returns the part of a window or credit that is left.
 func remaining(granted, used uint32) uint32 { return granted - min(granted, used) }
 
-// unexpected returns the error for a frame that ends the link or does not belong where it is.
+// unexpected returns the error for a frame that ends the link or arrives out of sequence.
 func unexpected(p wire10.Performative) error {
 	switch p := p.(type) {
 	case *wire10.Detach:
@@ -242,7 +242,7 @@ func serverError(action string, e *wire10.Error) error {
 	return fmt.Errorf("the server %s: %.500q", action, e.Error())
 }
 
-// fail ends the connection. The first reason counts.
+// fail ends the connection. Only the first error is kept.
 func (l *link) fail(err error) {
 	l.mu.Lock()
 	if l.err == nil {

@@ -11,10 +11,11 @@ import (
 )
 
 const (
-	flushBytes = 64 << 10 // a buffer of this size is written without a flush
-	// publishBytesMax makes Publish wait. The buffer exceeds it by at most one message per channel.
+	flushBytes = 64 << 10 // buffer size that triggers an automatic flush
+	// publishBytesMax is the buffer size at which Publish blocks. Each channel can overshoot it by one message.
 	publishBytesMax = 1 << 20
-	// methodBytesMax ends a connection whose server keeps sending but does not read. Methods never wait for the buffer.
+	// methodBytesMax limits buffered method frames, whose senders never block. If the server keeps sending but stops
+	// reading, the connection fails at this limit.
 	methodBytesMax = 16 << 20
 )
 
@@ -24,10 +25,10 @@ type outbox struct {
 
 	mu          sync.Mutex
 	buf         []byte
-	methodBytes int           // the part of buf that is not messages
+	methodBytes int           // bytes in buf, excluding published messages
 	taken       uint64        // bytes that the writer has taken from buf
-	written     uint64        // bytes that it has written
-	advanced    chan struct{} // closed when taken or written changes; nil if nothing waits for that
+	written     uint64        // bytes written to the socket
+	advanced    chan struct{} // closed when o.taken or o.written changes; nil if there are no waiters
 	ended       bool          // the last frame is in buf
 }
 
@@ -72,7 +73,7 @@ func (o *outbox) flushIfLarge() {
 	}
 }
 
-// end buffers and flushes the last frame of the connection, unless there is one already.
+// end buffers and flushes the connection's final frame. Later calls do nothing.
 func (o *outbox) end(m wire.Method) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -103,7 +104,7 @@ func (o *outbox) nextAdvance() <-chan struct{} {
 	return o.advanced
 }
 
-// take records that all bytes taken before are written, and exchanges the buffer for spare.
+// take marks all previously taken bytes as written, replaces the buffer with spare and returns the old buffer.
 func (o *outbox) take(spare []byte) []byte {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -118,7 +119,7 @@ func (o *outbox) take(spare []byte) []byte {
 	return buf
 }
 
-// run writes to w until done is closed, with a heartbeat at each interval unless that is 0.
+// run writes to w until done is closed. If interval is not 0, it also sends heartbeats at that interval.
 func (o *outbox) run(w io.Writer, interval time.Duration, done <-chan struct{}) error {
 	var ticks <-chan time.Time
 	if interval > 0 {
@@ -137,7 +138,7 @@ func (o *outbox) run(w io.Writer, interval time.Duration, done <-chan struct{}) 
 		}
 		for buf = o.take(buf[:0]); len(buf) > 0; buf = o.take(buf[:0]) {
 			if _, err := w.Write(buf); err != nil {
-				// The reader may still find a connection.close, which explains more.
+				// The reader may still receive a connection.close, which is more informative than the write error.
 				select {
 				case <-done:
 					return nil

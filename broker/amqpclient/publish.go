@@ -31,8 +31,8 @@ func (ch *Channel) EnableConfirms(ctx context.Context) (*Inbox[Confirm], error) 
 	return ch.confirms.inbox, ch.err
 }
 
-// Publish copies a message to the connection's buffer, and waits only while that is full. seq counts from 1, and is 0
-// without confirms. After an error the message was not sent. The caller limits the number of unconfirmed messages.
+// Publish copies a message to the connection's buffer, blocking only while the buffer is full. seq starts at 1, or is
+// 0 without confirms. On error, the message was not sent. The caller must limit the number of unconfirmed messages.
 func (ch *Channel) Publish(ctx context.Context, m Message, mandatory bool) (seq uint64, err error) {
 	if len(m.Exchange) > shortStringMax || len(m.RoutingKey) > shortStringMax {
 		return 0, errors.New("cannot publish: the exchange name or routing key is longer than 255 bytes")
@@ -70,7 +70,7 @@ func (ch *Channel) tryPublish(m *Message, mandatory bool) (seq uint64, full <-ch
 type confirms struct {
 	inbox   *Inbox[Confirm] // nil unless the channel is in confirm mode
 	seed    maphash.Seed
-	first   uint64 // the sequence number of pending[0], which is never settled
+	first   uint64 // sequence number of pending[0], the oldest unsettled publish
 	pending []publish
 }
 
@@ -104,8 +104,8 @@ func (c *confirms) fingerprint(m *Message) publish {
 	}
 }
 
-// hashHeaders ignores what a server changes before it returns a message: the order of the headers, BCC, and the headers
-// of interceptors. Otherwise the return of one message could look exactly like the publish of another.
+// hashHeaders ignores header order, BCC and interceptor headers, which a server may change before it returns a
+// message. Otherwise a returned message could be matched to the wrong publish.
 func (c *confirms) hashHeaders(properties []byte) (sum uint64) {
 	for flag, table := range wire.PropertyValues(properties) {
 		if flag != wire.HasHeaders {
@@ -122,9 +122,9 @@ func (c *confirms) hashHeaders(properties []byte) (sum uint64) {
 	return sum
 }
 
-// returned marks the publish that m was returned for. basic.return has no sequence number, so the publish is found by
-// its content. If several fit, all are marked: treating a routed message as unroutable costs a duplicate, but the
-// opposite mistake loses a message.
+// returned marks the publish that corresponds to the returned message m. basic.return has no sequence number, so
+// publishes are matched by content. If several match, all are marked: treating a routed message as unroutable causes
+// a duplicate, but the opposite mistake loses a message.
 func (c *confirms) returned(m *Message) {
 	if c.inbox == nil {
 		return

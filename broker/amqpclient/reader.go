@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// backlogBytesMax pauses the reader while the deliveries in the inboxes have this size.
+// backlogBytesMax is the total size of the deliveries in all inboxes at which the reader pauses.
 const backlogBytesMax = 16 << 20
 
 // source reads the socket, and fails if the server misses two heartbeats.
@@ -108,8 +108,8 @@ func (c *Conn) handle(f wire.Frame) error {
 	return protocolError("unexpected %s", m.Name())
 }
 
-// confirmClose sends connection.close-ok after the connection has ended. The server's reason matters more than a
-// failure to reply, so there is no error.
+// confirmClose sends connection.close-ok after the connection has ended. It ignores write errors, because the
+// server's close reason is more useful to the caller.
 func (c *Conn) confirmClose() {
 	defer time.AfterFunc(closeTimeout, func() { c.socket.Close() }).Stop()
 	<-c.writerDone
@@ -124,7 +124,7 @@ type incoming struct {
 	Message
 }
 
-// bodyReserveMax is how much memory a body gets before its bytes have arrived.
+// bodyReserveMax is the maximum memory preallocated for a message body.
 const bodyReserveMax = 1 << 20
 
 // add adds a header or body frame, and reports whether the message is complete.
@@ -153,7 +153,7 @@ func (in *incoming) add(f wire.Frame, sizeMax int, uncheckedProperties bool) (co
 	return len(in.Body) == in.size, nil
 }
 
-// handle handles a frame of the channel, on the reader.
+// handle processes one frame for the channel. It runs on the reader goroutine.
 func (ch *Channel) handle(f wire.Frame) error {
 	if f.Type != wire.FrameMethod {
 		complete, err := ch.in.add(f, ch.conn.messageSizeMax, ch.conn.uncheckedProperties)

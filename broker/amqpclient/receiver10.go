@@ -39,8 +39,8 @@ func DialReceiver(ctx context.Context, u URI, cfg Config, address string, prefet
 	return DialReceiverAt(ctx, u, cfg, address, nil, prefetch, noAck)
 }
 
-// DialReceiverAt is like DialReceiver, and starts a stream at an int64 offset or at a string such as "first" or "90s".
-// start may be nil. It is sent only to a server that HasStreams.
+// DialReceiverAt is like DialReceiver but reads a stream from start: an int64 offset, a string such as "first" or
+// "90s", or nil. start is sent only if the server supports streams (see HasStreams).
 func DialReceiverAt(ctx context.Context, u URI, cfg Config, address string, start any, prefetch int, noAck bool) (*Receiver, error) {
 	attach := &wire10.Attach{Role: wire10.Receiver, Target: &wire10.Target{}, Source: &wire10.Source{
 		Address: wire10.Some(address), Durable: terminusDurable, DefaultOutcome: wire10.Released{},
@@ -126,7 +126,7 @@ func (r *Receiver) reclaim(first, last uint32) {
 func (r *Receiver) transfer(t *wire10.Transfer, payload []byte) error {
 	r.nextIncoming++
 	if r.detaching {
-		return nil // the server releases it
+		return nil // the server releases the delivery
 	}
 	if r.partial == nil {
 		_, duplicate := r.unsettled[t.DeliveryID.Value]
@@ -176,7 +176,7 @@ func (r *Receiver) Receive(ctx context.Context) ([]Transfer, error) {
 	case r.reclaimed:
 		return nil, errReclaimed
 	case r.err != nil && !r.noAck:
-		return nil, r.err // the server requeues the inbox
+		return nil, r.err // the server requeues the deliveries in the inbox
 	case len(r.inbox) == 0:
 		return nil, ErrCanceled
 	}
@@ -195,7 +195,7 @@ func (r *Receiver) Receive(ctx context.Context) ([]Transfer, error) {
 
 func (r *Receiver) drained() bool { return r.draining && r.credit == 0 && r.partial == nil }
 
-// Accept settles deliveries as accepted, and grants credit for as many. It does not block, and may reorder ids.
+// Accept settles deliveries as accepted and grants one credit for each. It does not block, and may reorder ids.
 func (r *Receiver) Accept(ids []uint32) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

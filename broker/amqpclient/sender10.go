@@ -93,7 +93,7 @@ func (s *Sender) Flush(ctx context.Context) error {
 	return s.waitLocked(ctx, func() bool { return len(s.out) == 0 && !s.writing })
 }
 
-// Settlements waits for at least one outcome. It fails only after it has returned all that arrived.
+// Settlements waits for at least one outcome. It returns an error only after returning all received outcomes.
 func (s *Sender) Settlements(ctx context.Context) ([]Settlement, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -175,11 +175,11 @@ func (s *Sender) disposition(d *wire10.Disposition) {
 			s.settlements = append(s.settlements, Settlement{seq, d.State})
 		}
 	}
-	// The range may be far larger than what is unsettled, and may wrap around.
+	// The range may be far larger than the number of unsettled deliveries, and may wrap around.
 	span := d.Last.Or(d.First) - d.First
 	switch {
 	case int32(span) < 0:
-		return // a reversed range names no delivery
+		return // a reversed range is empty
 	case int(span) < len(s.unsettled):
 		for i := range span + 1 {
 			settle(d.First + i)

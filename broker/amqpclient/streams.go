@@ -17,8 +17,8 @@ func (c *Conn) HasStreams() bool {
 // HasStreams reports whether the server is known to understand RabbitMQ's stream offsets.
 func (r *Receiver) HasStreams() bool { return r.hasStreams }
 
-// IsNotAStream reports whether the server has refused a stream offset because of the queue's type. Only the text tells
-// that refusal from others.
+// IsNotAStream reports whether the server rejected a stream offset because the queue is not a stream. Only the error
+// text distinguishes this case from other rejections.
 func IsNotAStream(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "stream-offset") && strings.Contains(err.Error(), " of queue type ")
 }

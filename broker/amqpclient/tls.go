@@ -23,7 +23,7 @@ type tlsOptions struct {
 	keyPassword                   *string
 	verify                        string
 	serverName                    string // "disable": send no name and check none
-	chainMax                      int    // certificates in a verified chain; 0: any number
+	chainMax                      int    // maximum length of a verified chain; 0: unlimited
 }
 
 func (o *tlsOptions) setParameter(key, value string) error {
@@ -69,10 +69,11 @@ func (o *tlsOptions) validate(secure bool) error {
 	return nil
 }
 
-// config reads the files and returns the TLS settings for host. The server is verified unless the URI or base turns that off.
+// config reads the PEM files and returns the TLS settings for host. The server is verified unless the URI or base
+// disables verification.
 //
-// The author of a URI need not have access to the node's files. So an error does not say whether a file is missing,
-// unreadable or invalid, or the URI could be used to explore them.
+// Errors do not say whether a file is missing, unreadable or invalid. Otherwise a user without access to the node's
+// file system could use URIs to probe it.
 func (o *tlsOptions) config(base *tls.Config, host string) (*tls.Config, error) {
 	cfg := cmp.Or(base, &tls.Config{}).Clone()
 	cfg.ServerName = cmp.Or(o.serverName, cfg.ServerName, host)
@@ -97,7 +98,7 @@ func (o *tlsOptions) config(base *tls.Config, host string) (*tls.Config, error) 
 		cfg.ServerName = ""
 	}
 	if !cfg.InsecureSkipVerify && (cfg.ServerName == "" || o.chainMax > 0) {
-		cfg.InsecureSkipVerify = true // crypto/tls can neither skip only the name nor limit the chain
+		cfg.InsecureSkipVerify = true // crypto/tls cannot skip just the name check or limit the chain length
 		cfg.VerifyConnection = func(s tls.ConnectionState) error { return o.verifyChain(cfg, s.PeerCertificates) }
 	}
 	return cfg, nil
@@ -124,7 +125,7 @@ func (o *tlsOptions) loadCertificate() (tls.Certificate, error) {
 	return tlsfiles.KeyPair(certificate, key, *cmp.Or(o.keyPassword, new("")))
 }
 
-// readPEMFile refuses devices, pipes and the empty-looking files of /proc, because reading them can block.
+// readPEMFile rejects devices, pipes and the zero-size files in /proc, because reading them can block.
 func readPEMFile(path string) ([]byte, error) {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
 		return nil, cmp.Or(err, os.ErrInvalid)

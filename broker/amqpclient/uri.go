@@ -61,7 +61,7 @@ func parseURI(s string, amqp10 bool) (u URI, err error) {
 	if scheme = strings.ToLower(scheme); !ok || (scheme != "amqp" && scheme != "amqps") {
 		return u, errors.New("it must start with amqp:// or amqps://")
 	}
-	// An @ after the authority means that the password was cut at a / or ?, and would be taken for a virtual host.
+	// An @ after the authority means the password has an unescaped / or ?, so part of it would parse as the vhost.
 	end := strings.IndexAny(rest, "/?")
 	parsed, err := url.Parse(s)
 	if err != nil || strings.Contains(s, "#") || (end >= 0 && strings.Contains(rest[end:], "@")) {
@@ -212,7 +212,7 @@ func (u URI) String() string {
 	return s
 }
 
-// Format prints String for every verb, including %#v.
+// Format prints u.String() for every verb, including %#v.
 func (u URI) Format(f fmt.State, verb rune) {
 	if verb == 'q' {
 		io.WriteString(f, strconv.Quote(u.String()))
@@ -221,8 +221,8 @@ func (u URI) Format(f fmt.State, verb rune) {
 	io.WriteString(f, u.String())
 }
 
-// LogValue returns String.
+// LogValue returns u.String().
 func (u URI) LogValue() slog.Value { return slog.StringValue(u.String()) }
 
-// MarshalText returns String.
+// MarshalText returns u.String().
 func (u URI) MarshalText() ([]byte, error) { return []byte(u.String()), nil }

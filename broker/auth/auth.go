@@ -38,7 +38,7 @@ type Error struct {
 	Kind   error
 	Text   string
 	Reason string
-	User   string // the name that a refused login claimed
+	User   string // user name given in the rejected login
 }
 
 func (e *Error) Error() string {

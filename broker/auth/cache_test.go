@@ -137,7 +137,7 @@ type expiringRights struct {
 func (e expiringRights) Expires() time.Time                            { return e.end }
 func (e expiringRights) Renew(context.Context, string) (Rights, error) { return e, nil }
 
-// Renewing a secret drops the tags of the old one, even if the old one never expires.
+// Renewing a secret drops the old secret's tags, even if the old secret never expires.
 func TestB19RenewalDropsTagsOfTheOldSecret(t *testing.T) {
 	for name, c := range map[string]struct {
 		rights Rights

@@ -24,7 +24,7 @@ const (
 )
 
 // WarnOfCleartext returns a transport that logs a warning when a request to an authentication service
-// crosses the network without TLS. It also sees the addresses that discovery and redirects yield.
+// crosses the network without TLS. This includes URLs obtained through discovery and redirects.
 func WarnOfCleartext(next http.RoundTripper, logger *slog.Logger) http.RoundTripper {
 	t := &cleartextTransport{next: next, logger: logger}
 	t.warned.Max = cleartextHostsMax

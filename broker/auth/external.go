@@ -14,7 +14,7 @@ import (
 // CertLogin selects the field of a client certificate that holds the user name (compatibility row B9).
 type CertLogin struct {
 	From     CertField
-	SANType  SANType // with SubjectAltName
+	SANType  SANType // used only with SubjectAltName
 	SANIndex int     // with SubjectAltName: zero-based index among the names of SANType
 }
 

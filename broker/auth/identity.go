@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// impersonator is the tag of users that may publish under another's name.
+// impersonator is the tag that lets a user publish with another user's user-id.
 const impersonator = "impersonator"
 
-// Identity is an authenticated client. Permissions are checked on every use, and all its authorization backends must
-// grant them. An Identity is immutable.
+// Identity is an authenticated client. Permissions are checked on every use, and each of the client's authorization
+// backends must grant access. An Identity is immutable.
 type Identity struct {
 	Name   string
 	peer   net.Addr
@@ -28,8 +28,8 @@ type grant struct {
 	permissions Rights
 }
 
-// Trusted returns an Identity with all permissions for the local operator, who is not a stored user. vhost reports
-// whether a vhost exists.
+// Trusted returns an Identity with all permissions for the local operator, who is not a stored user. The vhost
+// callback reports whether a virtual host exists.
 func Trusted(name string, vhost func(name string) bool) *Identity {
 	return &Identity{Name: name, vhost: vhost}
 }
@@ -40,7 +40,7 @@ func (c *Checker) InternalIdentity(user, clientID string) *Identity {
 	return &Identity{Name: user, vhost: c.cfg.VHost, grants: []grant{{c.Name(), &stored{c, user, clientID}}}}
 }
 
-// Internal reports whether the permissions of an internal user apply to the client, without a cache in between.
+// Internal reports whether the internal backend authorizes the client directly, not through a cache.
 func (id *Identity) Internal() bool {
 	return slices.ContainsFunc(id.grants, func(g grant) bool {
 		s, ok := g.permissions.(*stored)
@@ -98,7 +98,7 @@ func (id *Identity) CheckAnyAccess(r Resource) error {
 }
 
 // CheckTopicAccess returns an error if topic permissions deny the routing key (compatibility row K12). The caller must
-// have checked access to the exchange, and that it is a topic exchange.
+// already have checked that the exchange is a topic exchange and that the user may access it.
 func (id *Identity) CheckTopicAccess(a Access, exchange Resource, routingKey string) error {
 	return id.check(ErrRefused, func(r Rights) (bool, error) { return r.MayRoute(a, exchange, routingKey) }, func() string {
 		return fmt.Sprintf("%s access to topic '%s' in exchange '%s' in vhost '%s' refused for user '%s'",
@@ -115,7 +115,7 @@ func (id *Identity) AnyTopic(exchange Resource) bool {
 	})
 }
 
-// check queries all backends, and returns an error with text if any of them denies access.
+// check queries all backends. If any of them denies access, it returns an error with the given kind and text.
 func (id *Identity) check(kind error, granted func(Rights) (bool, error), text func() string) error {
 	for _, g := range id.grants {
 		ok, err := granted(g.permissions)
@@ -146,8 +146,8 @@ func (id *Identity) Expires() (at time.Time) {
 	return at
 }
 
-// Renew returns the client's Identity for a new secret (compatibility row B19). If its credentials do not expire, any
-// secret is accepted.
+// Renew returns the client's Identity for a new secret (compatibility row B19). If the current credentials do not
+// expire, any secret is accepted.
 func (id *Identity) Renew(ctx context.Context, secret string) (*Identity, error) {
 	next := *id
 	next.grants = slices.Clone(id.grants)
@@ -162,7 +162,7 @@ func (id *Identity) Renew(ctx context.Context, secret string) (*Identity, error)
 		}
 		next.grants[i].permissions = rights
 		if fromSecret(g.permissions) {
-			next.known = nil // tags from the old secret must not outlive it
+			next.known = nil // drop the tags that came from the old secret
 		}
 	}
 	return &next, nil

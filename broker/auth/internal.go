@@ -14,7 +14,7 @@ func (c *Checker) Authenticate(ctx context.Context, claim Credentials) (Account,
 		return c.Authorize(ctx, claim)
 	}
 	u, known := c.cfg.User(claim.User)
-	match, err := c.passwords.check(ctx, &u, claim.Password) // also for unknown users, to hide them from timing (except with PBKDF2)
+	match, err := c.passwords.check(ctx, &u, claim.Password) // even for unknown users, to avoid a timing leak (except with PBKDF2)
 	if err != nil {
 		return Account{}, err
 	}
@@ -58,7 +58,6 @@ func (s *stored) May(a Access, r Resource) (bool, error) {
 	return ok && s.c.grants(p.expression(a), r.PermissionName()), nil
 }
 
-// hasTopicPermission says whether there is a topic permission for the exchange.
 func (s *stored) hasTopicPermission(exchange Resource) bool {
 	if s.c.cfg.TopicPermission == nil {
 		return false

@@ -19,8 +19,8 @@ type Attempt struct {
 	Peer      net.Addr             // the client's real address, even behind a proxy
 	TLS       *tls.ConnectionState // nil without TLS
 
-	// WithoutSASL marks a protocol that negotiates no mechanism. Mechanism then need not be among those on offer,
-	// and PLAIN takes User and Password in place of Response.
+	// WithoutSASL is set for protocols that do not negotiate a mechanism. Mechanism then need not be one that the
+	// server offers, and PLAIN uses User and Password instead of Response.
 	WithoutSASL    bool
 	User, Password string
 	// ClientID and VHost are set only for MQTT clients. See Credentials.
@@ -77,7 +77,7 @@ func (c *Checker) identify(ctx context.Context, claim Credentials) (*Identity, e
 			refusals = append(refusals, err.Error())
 			continue
 		}
-		if !utf8.ValidString(account.User) { // it could be neither listed nor sent to other nodes
+		if !utf8.ValidString(account.User) { // such a name could not be listed or sent to other nodes
 			return nil, fmt.Errorf("user name %q is not valid UTF-8", account.User)
 		}
 		if slices.Contains(c.cfg.LoopbackUsers, account.User) && !isLoopback(claim.Peer) {

@@ -9,7 +9,7 @@ import (
 	"crypto/subtle"
 )
 
-// The hashing algorithms, by RabbitMQ's names. MD5 is only read, for users imported from old brokers.
+// RabbitMQ's names for the hashing algorithms. MD5 is only used to verify users imported from old brokers.
 const (
 	SHA256 = "rabbit_password_hashing_sha256"
 	SHA512 = "rabbit_password_hashing_sha512"
@@ -31,19 +31,19 @@ func saltLength(algorithm string) int {
 	return saltBytes
 }
 
-// NewPasswordHash makes a PasswordHash with one of the algorithms, "" for SHA256, and a random salt.
+// NewPasswordHash hashes a password with the given algorithm ("" means SHA256) and a random salt.
 func NewPasswordHash(algorithm, password string) []byte {
 	salt := make([]byte, saltLength(algorithm))
 	rand.Read(salt) // never fails
 	return append(salt, saltedHash(algorithm, salt, password)...)
 }
 
-// HashPassword makes a PasswordHash with SHA256 from a password and four random bytes.
+// HashPassword returns the SHA256 PasswordHash for a password and a random 4-byte salt.
 func HashPassword(password string, salt [saltBytes]byte) []byte {
 	return append(salt[:], saltedHash(SHA256, salt[:], password)...)
 }
 
-// CheckPassword compares in constant time. It always fails for a user without a password hash.
+// CheckPassword verifies password in constant time. It always returns false for a user without a password hash.
 func (u *User) CheckPassword(password string) bool {
 	stored, salt := u.PasswordHash, saltLength(u.HashingAlgorithm)
 	usable := len(stored) > salt
@@ -73,6 +73,6 @@ func saltedHash(algorithm string, salt []byte, password string) []byte {
 		}
 		return h
 	default:
-		return nil // equals no stored hash
+		return nil // never matches a stored hash
 	}
 }

@@ -29,11 +29,11 @@ type checkResult struct {
 	err     error
 }
 
-// Remember caches the results of r for d. It is meant for backends that check permissions over a network. Denials
-// are cached only if refusals is set, and failed checks are never cached.
+// Remember wraps r in a cache whose entries expire after d. It is meant for backends that check permissions over a
+// network. Denials are cached only if refusals is true, and errors are never cached.
 func Remember(r Rights, d time.Duration, refusals bool) Rights {
 	if inner, is := r.(*cachedPermissions); is {
-		r = inner.Rights // the lifetimes of nested caches would add up
+		r = inner.Rights // unwrap, or the TTLs of nested caches would add up
 	}
 	return &cachedPermissions{Rights: r, time: d, refusals: refusals, results: Memory[checkKey, checkResult]{Max: maxCachedChecks}}
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// verified checks the passwords of stored users and briefly caches successes. It stores no passwords. Each cache entry
+// verified is a short-lived cache of successful password checks for stored users. It holds no passwords. Each entry
 // is tied to the stored hash, so a password change takes effect immediately.
 type verified struct {
 	salt  [32]byte
@@ -23,7 +23,6 @@ type verified struct {
 	names   maphash.Seed
 }
 
-// fifoLock is a FIFO lock.
 type fifoLock chan struct{}
 
 func (t fifoLock) take(ctx context.Context) error {
@@ -47,7 +46,7 @@ func newVerified() *verified {
 	return v
 }
 
-// check is a cached u.CheckPassword. It returns ErrUnavailable if ctx ends while it waits to compute the hash.
+// check is like u.CheckPassword but cached. It returns ErrUnavailable if ctx ends during the wait to compute the hash.
 func (v *verified) check(ctx context.Context, u *User, password string) (bool, error) {
 	key := v.key(u, password)
 	if _, ok := v.right.Find(key); ok {

@@ -21,7 +21,7 @@ func TestVerifiedPasswordIsCached(t *testing.T) {
 		if err := login("right"); err != nil || login("wrong") == nil {
 			t.Fatalf("the right password: %v, or a wrong one is taken", err)
 		}
-		c.passwords.hashing <- struct{}{} // from now on nothing can be hashed
+		c.passwords.hashing <- struct{}{} // hold the lock to block all hashing
 		if err := login("right"); err != nil {
 			t.Errorf("again: %v", err)
 		}

@@ -116,7 +116,7 @@ func checkDecodes(t *testing.T, in io.Reader, want []Record) {
 	}
 }
 
-// Every later release must read this file. Add a file for a new version instead of changing it.
+// Every future release must be able to read this file. Never change it; add a new file for a new format version.
 func TestGoldenFileOfVersion1(t *testing.T) {
 	const path = "testdata/version1.backup"
 	written := encode(t, sampleHeader(), sampleRecords(), true)
@@ -146,7 +146,7 @@ func TestMessagesSpanBlocks(t *testing.T) {
 	checkDecodes(t, bytes.NewReader(encode(t, sampleHeader(), records, false)), records)
 }
 
-// refusal verifies an invalid file and returns the error.
+// refusal runs Verify on an invalid file and returns the error.
 func refusal(t *testing.T, file []byte) *Error {
 	t.Helper()
 	_, err := Verify(bytes.NewReader(file))
@@ -218,7 +218,7 @@ func TestMisplacedBlocksAreRefused(t *testing.T) {
 	}
 }
 
-// framed puts valid checksums around any data.
+// framed wraps arbitrary data in blocks with valid checksums.
 func framed(data []byte) []byte {
 	var file bytes.Buffer
 	b := newBlockWriter(&file, Version)
@@ -336,7 +336,7 @@ func TestErrorsOfTheUnderlyingReaderAreKept(t *testing.T) {
 	}
 }
 
-// FuzzReader treats its input both as a file and as the data inside valid blocks, which random changes cannot reach.
+// FuzzReader reads its input as a file, and again wrapped in valid blocks, because random input fails the checksums.
 func FuzzReader(f *testing.F) {
 	f.Add(encode(f, sampleHeader(), sampleRecords(), true))
 	f.Add(encode(f, sampleHeader(), sampleRecords(), false)[preambleBytes+blockHeaderBytes:])

@@ -14,7 +14,7 @@ const (
 	preambleBytes    = len(magic) + 4 + 4 // magic, version, checksum
 	blockHeaderBytes = 8 + 4 + 4 + 4      // offset, length, data checksum, header checksum
 	maxBlockBytes    = 1 << 20
-	// blockBytes is the size that Writer uses. It keeps a block in the CPU cache between its copy and its checksum.
+	// blockBytes is the Writer's block size, small enough to stay in the CPU cache between copying and checksumming.
 	blockBytes = 256 << 10
 )
 
@@ -86,7 +86,7 @@ type blockReader struct {
 	version uint32
 }
 
-// formatHint says what to do with a file that is often mistaken for a backup.
+// formatHint returns advice for the user if the file is of a type often mistaken for a backup.
 func formatHint(start string) string {
 	switch {
 	case strings.HasPrefix(start, "\x1f\x8b"):
@@ -119,7 +119,7 @@ func newBlockReader(r io.Reader) (*blockReader, error) {
 	return b, nil
 }
 
-// fill reads exactly len(p) bytes. The argument where describes the position for a truncation error.
+// fill reads exactly len(p) bytes. The "where" argument describes the position in a truncation error.
 func (b *blockReader) fill(p []byte, where string) error {
 	n, err := io.ReadFull(b.r, p)
 	b.offset += int64(n)
@@ -169,8 +169,8 @@ func (b *blockReader) position() int64 {
 	return b.offset - int64(len(b.data))
 }
 
-// take returns the next n bytes, which are valid until the next call. It allocates only for data that has arrived, so
-// a false length costs no memory.
+// take returns the next n bytes, which are valid until the next call. It allocates only as data arrives, so
+// a bogus length cannot cause a large allocation.
 func (b *blockReader) take(n int) (p []byte, err error) {
 	if n <= len(b.data) {
 		p, b.data = b.data[:n], b.data[n:]

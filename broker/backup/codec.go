@@ -9,11 +9,11 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// maxListItems bounds a list. An item takes more memory than its encoding, so the record's length is not enough.
+// maxListItems limits list length. Items grow when decoded, so the record size limit alone does not protect memory.
 const maxListItems = 1 << 20
 
-// coder encodes or decodes the fields of a record. One description of each record serves both directions, so they
-// cannot disagree. Encoding never modifies the record.
+// coder encodes or decodes the fields of a record. Each record lists its fields once for both directions, so encoding
+// and decoding cannot diverge. Encoding never modifies the record.
 type coder struct {
 	buf      []byte // the output so far, or the remaining input
 	rest     []byte // when encoding, the last field, which is not copied to buf

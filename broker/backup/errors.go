@@ -5,13 +5,13 @@ import (
 	"fmt"
 )
 
-// The causes for which a Reader refuses its input. Each is wrapped in an *Error.
+// Errors that a Reader returns for invalid input. Each is wrapped in an *Error.
 var (
 	ErrNotBackup = errors.New("not a Warren backup")
 	ErrVersion   = errors.New("unsupported backup format")
 	ErrTruncated = errors.New("backup is truncated")
 	ErrCorrupt   = errors.New("backup is corrupt")
-	// ErrFailed means that the writer gave up and recorded its reason.
+	// ErrFailed means that the writer aborted the backup and recorded the reason in the file.
 	ErrFailed = errors.New("backup was aborted")
 )
 

@@ -27,7 +27,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	br.header = *header.(*Header) // sequence allows no other first record
+	br.header = *header.(*Header) // the sequence check ensures that the header comes first
 	return br, nil
 }
 
@@ -93,7 +93,7 @@ func (r *Reader) decode() (Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t == typeHeader || t == typeRetained || t == typeWindow || t == typeCheckpoint { // they keep slices of data
+	if t == typeHeader || t == typeRetained || t == typeWindow || t == typeCheckpoint { // these records retain slices of data
 		data = bytes.Clone(data)
 	}
 	r.coder = coder{buf: data, version: r.Version(), decoding: true}

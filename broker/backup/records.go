@@ -1,7 +1,7 @@
 // Package backup reads, writes and verifies backup files. docs/reference/backup-format.md specifies the format.
 //
-// A file is a header, a sequence of records and a trailer, split into checksummed blocks. The Reader returns no data
-// of a block before it has verified that block. Only the end of the file proves that a backup is complete.
+// A file is a header, a sequence of records and a trailer, split into checksummed blocks. The Reader verifies each
+// block before returning any of its data. A backup is known to be complete only once it has been read to the end.
 //
 // The package knows nothing about clusters, and uses no clock, goroutine or file. Its memory use depends on the
 // largest record, not on the size of the backup.
@@ -20,7 +20,7 @@ import (
 const (
 	// Version is the first format, which NewWriter writes.
 	Version = 1
-	// Version2 adds deduplication state, unfinished MQTT exchanges and the checkpoints of links.
+	// Version2 adds deduplication state, in-flight MQTT packet exchanges, and shovel and federation checkpoints.
 	Version2 = 2
 )
 
@@ -41,7 +41,7 @@ type Header struct {
 	Created       time.Time
 	Cluster       string // name of the source cluster
 	WarrenVersion string // version of the node that wrote the backup
-	Level         uint64 // the source cluster's level, which its messages may need
+	Level         uint64 // source cluster's level; restoring the messages may require it
 	VHost         string // if set, the backup has the messages of only this virtual host
 	Queue         string // if set, the backup has the messages of only this queue
 	// EstimatedMessages and EstimatedBytes predict Totals.Messages and Totals.BodyBytes, for progress reports.
@@ -132,7 +132,7 @@ type Message struct {
 	// which rescheduling does not update.
 	Due int64
 
-	// Reason and DeadLetteredAt are set for a DeadLettered message. Its x-death header does not have them yet.
+	// Reason and DeadLetteredAt are set for a DeadLettered message. They are not yet recorded in its x-death header.
 	Reason         queue.Reason
 	DeadLetteredAt time.Time
 }
@@ -143,8 +143,8 @@ type Retained struct {
 	mqttstate.Retained
 }
 
-// Session is a persistent MQTT session. Its subscriptions and messages are the bindings and the section of the queue
-// named mqttstate.QueueName(ClientID).
+// Session is a persistent MQTT session. It belongs to the queue named mqttstate.QueueName(ClientID): subscriptions
+// are stored as that queue's bindings, and messages in that queue's section.
 type Session struct {
 	VHost, ClientID string
 	User            string
@@ -152,7 +152,7 @@ type Session struct {
 	Disconnected    time.Time // zero if the client was connected
 	HasQueue        bool
 	Shares          []mqttstate.Share
-	// Exchanges is optional and needs Version2. Its deliveries are in the session's queue, and have no queue ID.
+	// Exchanges is optional and needs Version2. Its deliveries have no queue ID: all refer to the session's queue.
 	Exchanges *mqttstate.Exchanges
 }
 
@@ -169,7 +169,7 @@ type Totals struct {
 	Checkpoints                 uint64
 }
 
-// failure ends a backup that could not be completed.
+// failure is the final record of an aborted backup.
 type failure struct{ reason string }
 
 type recordType uint8

@@ -12,7 +12,7 @@ type sequence struct {
 	queue   Queue  // the current section
 	seen    uint64 // messages seen so far
 	lastSeq uint64
-	awaited uint64 // deduplication records that the section still lacks
+	awaited uint64 // deduplication records still expected in this section
 }
 
 func (s *sequence) add(r Record) error {

@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/workerstate"
 )
 
-// MaxRecordIDs bounds the entries of a Window and the list of a Stamps record.
+// MaxRecordIDs is the maximum number of entries in a Window or Stamps record.
 const MaxRecordIDs = 4096
 
 // Window is a part of a deduplication window of the preceding Queue. The newest part comes first. It needs Version2.

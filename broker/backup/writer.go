@@ -22,10 +22,10 @@ type Writer struct {
 	err      error // the first error; a backup that lost a record must not get a trailer
 }
 
-// NewWriter starts a backup in the first format. It buffers its output.
+// NewWriter starts a backup in format version 1. The Writer buffers its output.
 func NewWriter(w io.Writer, h Header) (*Writer, error) { return NewWriterVersion(w, h, Version) }
 
-// NewWriterVersion is like NewWriter for any format. The Writer refuses records that the format cannot hold.
+// NewWriterVersion is like NewWriter but takes the format version. Writing a record that needs a newer version fails.
 func NewWriterVersion(w io.Writer, h Header, version uint32) (*Writer, error) {
 	if version < Version || version > Version2 {
 		return nil, fmt.Errorf("%w: version %d", ErrVersion, version)
@@ -37,7 +37,7 @@ func NewWriterVersion(w io.Writer, h Header, version uint32) (*Writer, error) {
 	return bw, nil
 }
 
-// Write appends a record, and does not keep it.
+// Write appends a record. It does not retain r.
 func (w *Writer) Write(r Record) error {
 	if w.err == nil {
 		w.err = w.sequence.add(r)

@@ -10,8 +10,8 @@ import (
 var (
 	// ErrRefused is the outcome of a publish that a queue rejected.
 	ErrRefused = errors.New("the queue rejected the message because it is full or being deleted")
-	// ErrLost is the outcome of a publish to a transient queue that is gone with its node. A message for several
-	// queues has this outcome only if none of them failed in another way.
+	// ErrLost is the outcome of a publish to a transient queue that was lost when its node went down. For a message
+	// routed to several queues, any other error takes precedence.
 	ErrLost = errors.New("the queue's node went down before it confirmed the message")
 )
 
@@ -19,17 +19,17 @@ var (
 type Receipt struct {
 	Confirms Hearer // nil if no confirm is needed
 	Tag      uint64
-	// MayFail means that the publisher is notified of failures and can retry, so the publish may fail if the queue has
-	// no reachable leader. Otherwise it waits for a leader.
+	// MayFail lets the publish fail if the queue has no reachable leader, instead of waiting for one. It is set for
+	// publishers that are notified of failures and can retry.
 	MayFail bool
 	// Admitted says that the publisher has already waited for capacity, so the publish must not block.
 	Admitted bool
-	// MustStore makes the publish fail if its queue no longer exists. Otherwise it is confirmed, as in RabbitMQ.
+	// MustStore fails the publish if the queue no longer exists. By default such a publish is confirmed, as in RabbitMQ.
 	MustStore bool
 }
 
-// Hearer receives the outcomes of publishes, by tag. The error is nil once they are committed and applied in every
-// group, and non-nil if they never will be.
+// Hearer receives the outcomes of publishes, by tag. A nil error means that the publishes are committed and applied
+// in every group. A non-nil error means that they never will be.
 type Hearer interface {
 	// Confirmed may be called from any goroutine. It must not block or retain tags. Each Receipt's tag is reported
 	// once.
@@ -54,10 +54,10 @@ func (r Receipt) Split(publishes int) Receipt {
 	return Receipt{Confirms: p, Tag: r.Tag, MayFail: r.MayFail, Admitted: r.Admitted}
 }
 
-// parts waits for the publishes of one message.
+// parts collects the outcomes of a message that was split into several publishes.
 type parts struct {
 	whole  Hearer
-	tag    [1]uint64 // the argument for whole, which would otherwise need its own allocation
+	tag    [1]uint64 // tags argument for the final confirm; saves an allocation
 	left   atomic.Int32
 	failed atomic.Pointer[error]
 }

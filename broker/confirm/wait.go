@@ -16,7 +16,7 @@ type Wait struct {
 	waits, nanoseconds atomic.Int64
 }
 
-// Totals sum up waits that have ended.
+// Totals holds the number and total duration of completed waits.
 type Totals struct {
 	Waits int64
 	Time  time.Duration

@@ -1,5 +1,5 @@
-// Package connection keeps the names of the AMQP 0-9-1 server from before it was split. New code uses broker/core
-// for the broker's rules, broker/listener for sockets, and broker/protocol/amqp091 for the protocol.
+// Package connection preserves the old API of the AMQP 0-9-1 server, which is now split into three packages. New code
+// uses broker/core for broker logic, broker/listener for sockets, and broker/protocol/amqp091 for the protocol.
 package connection
 
 import (

@@ -36,7 +36,7 @@ func (c *Client) checkTopicWrite(x *topology.Exchange, key string, more []string
 }
 
 // CheckBinding checks the permissions for adding or removing a binding: write on the destination, read on the
-// source, and for a topic exchange also read on the routing key. view shows the definitions.
+// source, and for a topic exchange also read on the routing key. It reads the definitions through the view function.
 func CheckBinding(id *auth.Identity, view func(func(*topology.Topology)), b *topology.Binding) error {
 	if err := id.CheckAccess(auth.Write, auth.Resource{VHost: b.VHost, Name: b.Destination, Exchange: b.ToExchange}); err != nil {
 		return err
@@ -89,7 +89,7 @@ func (c *Client) stopExpiry() {
 // cost one check, and a revoked permission still takes effect at once.
 type writableExchanges struct {
 	at     time.Time
-	valid  bool // last is writable
+	valid  bool // set if the "last" field names a writable exchange
 	last   string
 	others map[string]struct{}
 }

@@ -42,7 +42,7 @@ func (k *Subscriber) applyArguments() error {
 	return err
 }
 
-// milliseconds converts a timeout. One that is too long for a Duration becomes about 100 years.
+// milliseconds converts n milliseconds to a Duration. Values that would overflow are capped at about 100 years.
 func milliseconds(n int64) time.Duration {
 	const century = 100 * 365 * 24 * 3600 * 1000
 	return time.Duration(min(max(n, 0), century)) * time.Millisecond

@@ -83,7 +83,7 @@ func (b *Broker) Close(name, reason string) bool {
 	return c != nil
 }
 
-// named returns the open connection with that name, or all of them for "", in no order.
+// named returns the open connection with the given name. If name is "", it returns all connections, unsorted.
 func (b *Broker) named(name string) []*Client {
 	b.mu.Lock()
 	defer b.mu.Unlock()

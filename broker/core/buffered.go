@@ -10,8 +10,8 @@ type bufferUse struct {
 // shared counter.
 const bufferStep = 64 << 10
 
-// Reserve counts bytes that are buffered for the client, such as a part of a message. It fails at the client's
-// limit, and at the node's limit if the client has more than its share.
+// Reserve accounts for bytes buffered for the client, such as a partial message. It fails if the per-client limit is
+// exceeded, or if the node-wide limit is exceeded and this client is using more than its share.
 func (c *Client) Reserve(bytes uint64) error {
 	if c.buffer.bytes+bytes > c.cfg.AssemblyBytes {
 		return errorf(ResourceError, "more than %d bytes of unfinished messages on one connection", c.cfg.AssemblyBytes)

@@ -30,8 +30,8 @@ func (c *Client) awaitCleanup(ctx context.Context, await func(Cleanup, context.C
 // expires reports whether the queue is deleted when it is unused for some time, by argument or by policy.
 func (c *Client) expires(q *topology.Queue) bool { return c.settings(q).Expires.Set }
 
-// mayBeRemoved reports whether a declare that began at the given time should start over after
-// the queue's leader failed it with err.
+// mayBeRemoved reports whether to retry a declare for which the queue's leader returned err.
+// The second argument is the declare's start time.
 func mayBeRemoved(err error, began time.Time) bool {
 	return (errors.Is(err, leader.ErrDying) || errors.Is(err, leader.ErrUnavailable)) && time.Since(began) < cleanupTimeout
 }
@@ -44,8 +44,8 @@ func (c *Client) stillLeased(ctx context.Context, attempt time.Time) bool {
 	return c.cfg.Lease.Await(ctx, time.Now()) == nil
 }
 
-// awaitDeletion pauses a declare of a queue that is being deleted, so that the retry creates a new queue. That
-// happens when the only client of an auto-delete queue reconnects. It reports whether to retry.
+// awaitDeletion delays a declare while the queue is being deleted, and reports whether to retry. The retry creates a
+// new queue. This race occurs when the only client of an auto-delete queue reconnects.
 func (c *Client) awaitDeletion(ctx context.Context) bool {
 	Sleep(ctx, deletionPause)
 	if ctx.Err() == nil {

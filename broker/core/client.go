@@ -18,20 +18,20 @@ import (
 
 // Conn is the core's interface to a front end's connection.
 type Conn interface {
-	// Blocked reports that a publish waits for a resource alarm or a full storage quota, or with "" that the wait is
-	// over. It is called on the client's goroutine, and must not block.
+	// Blocked signals that a publish is blocked by a resource alarm or a full storage quota. An empty reason means
+	// unblocked. It is called on the client's goroutine, and must not block.
 	Blocked(reason string)
-	// Flush passes on acknowledgements that the front end has gathered, because the client's goroutine is about to
-	// wait. It is called on that goroutine, and must not block.
+	// Flush forwards the acknowledgements that the front end has buffered. It is called on the client's goroutine just
+	// before that goroutine waits, and must not block.
 	Flush()
-	// Attend does the work that Client.Wake was called for, on the client's goroutine. If permissionsChanged is
-	// set, the front end checks its subscriptions again.
+	// Attend runs the pending work signaled by Client.Wake, on the client's goroutine. If permissionsChanged is
+	// set, the front end rechecks its subscriptions.
 	Attend(ctx context.Context, permissionsChanged bool)
 
 	// Interrupt ends a read that the client's goroutine is blocked in. It is called on any goroutine, and must not block.
 	Interrupt()
-	// Disconnect tells the client the reason and ends the context of its goroutine. It is called on any goroutine
-	// after Client.Start, perhaps several times, and must not block.
+	// Disconnect sends the reason to the client and cancels the context of the client's goroutine. It may be called
+	// repeatedly, from any goroutine, after Client.Start. It must not block.
 	Disconnect(reason *Error)
 	// Status is called on any goroutine after Client.Start.
 	Status() Status
@@ -41,7 +41,7 @@ type Conn interface {
 type Status struct {
 	Closing bool
 	Pending int  // bytes of responses that the client has not read
-	Stalled bool // reading is paused because too many are pending
+	Stalled bool // reading is paused because Pending is too high
 }
 
 // Client is one connection of any protocol.
@@ -81,15 +81,15 @@ type Client struct {
 	flow               flow
 	permissionsChanged atomic.Bool
 	woken              atomic.Bool
-	wake               chan struct{} // signaled with woken, for a goroutine that waits for an alarm
+	wake               chan struct{} // signaled when c.woken is set, to interrupt an alarm wait
 
 	mu          sync.Mutex // never held while a front end is called
 	sessions    []*Session
 	subscribers map[*Subscriber]struct{}
 }
 
-// NewClient returns a client that is not logged in yet. info needs the protocol and the addresses. The ID is
-// generated, and the name and the time have defaults. The caller must call Close.
+// NewClient returns a client that is not logged in yet. info must include the protocol and addresses. The ID is
+// generated, and the name and connection time are optional. The caller must call Close.
 func (b *Broker) NewClient(conn Conn, info Info) *Client {
 	var id [16]byte
 	rand.Read(id[:])
@@ -115,8 +115,8 @@ func (c *Client) Logger() *slog.Logger {
 	return c.cfg.Logger.With("connection", c.Info.Name)
 }
 
-// Login checks the client's credentials. A refusal matches auth.ErrRefused, and the front end then keeps the
-// connection for Config.LoginPenalty.
+// Login checks the client's credentials. If they are rejected, the error matches auth.ErrRefused, and the front end
+// waits for Config.LoginPenalty before closing the connection.
 func (c *Client) Login(ctx context.Context, a auth.Attempt) error {
 	id, err := c.cfg.Authenticator.Login(ctx, a)
 	if err == nil {
@@ -198,7 +198,7 @@ func (c *Client) Woken() bool { return c.woken.Load() }
 // TakeWake is like Woken, and clears the flag. The caller then calls Attend.
 func (c *Client) TakeWake() bool { return c.woken.Swap(false) }
 
-// Attend does the work that Wake was called for.
+// Attend runs the pending work signaled by Wake.
 func (c *Client) Attend(ctx context.Context) {
 	c.flushSettlements()
 	changed := c.permissionsChanged.Swap(false)
@@ -216,7 +216,7 @@ func (c *Client) CheckConsumers(ctx context.Context) {
 	}
 }
 
-// Flush passes on gathered acknowledgements and counts. The front end calls it before each read from the socket.
+// Flush forwards buffered acknowledgements and statistics. The front end calls it before each socket read.
 func (c *Client) Flush() {
 	c.flushSettlements()
 	c.flushCounts()
@@ -231,7 +231,7 @@ func (c *Client) flushSettlements() {
 	c.settling = c.settling[:0]
 }
 
-// requestTime returns a time before which the current request was sent.
+// requestTime returns an upper bound on the time at which the client sent the current request.
 func (c *Client) requestTime() time.Time {
 	if c.Info.Internal {
 		return time.Now()
@@ -245,8 +245,8 @@ func (c *Client) listSessions() []*Session {
 	return slices.Clone(c.sessions)
 }
 
-// DeleteExclusiveQueues deletes the client's exclusive queues now, so that the client can declare them again as soon
-// as it learns that the connection is closed. If that fails, the broker retries in the background.
+// DeleteExclusiveQueues deletes the client's exclusive queues now, so that the client can redeclare them as soon as
+// it sees the connection close. If the deletion fails, the broker retries in the background.
 func (c *Client) DeleteExclusiveQueues() {
 	if !c.ownsQueues {
 		return

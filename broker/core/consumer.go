@@ -12,10 +12,10 @@ import (
 )
 
 // Sink receives a Consumer's events on any goroutine, one call at a time. Its methods must not block, and may call
-// only those methods of the Consumer that any goroutine may call.
+// only the Consumer methods that are documented as safe for any goroutine.
 type Sink interface {
-	// Deliver passes on messages in order. The slice is borrowed, but its elements may be copied and kept. Each
-	// delivery must end in Written.Add or Delivery.Discard, or the consumer runs out of credit.
+	// Deliver receives messages in order. It must not retain the slice, but may copy the elements. Each delivery needs
+	// a later call to Written.Add or Delivery.Discard, or the consumer runs out of credit.
 	Deliver(ds []Delivery)
 	// Cancelled reports that no more messages will come. The reason matches leader.ErrNoQueue or leader.ErrDying for
 	// a deleted queue, auth.ErrRefused for a revoked permission, or ErrAckTimeout. The front end must then call
@@ -35,7 +35,7 @@ type Consumer struct {
 
 	// Used only by the client's goroutine.
 	outcome  leader.Answer
-	gathered []queue.Range // settlements that Client.Flush passes on
+	gathered []queue.Range // settlements buffered until Client.Flush
 	released bool
 
 	events    sync.Mutex // held while the sink is called; taken before mu
@@ -46,7 +46,7 @@ type Consumer struct {
 
 	mu      sync.Mutex
 	ended   bool
-	granted int // message credit that the queue's leader has
+	granted int // outstanding message credit granted to the queue's leader
 	unacked unacked.List[Consumer]
 	written int64       // bytes that are not given back as credit yet
 	timer   *time.Timer // for the oldest unacknowledged delivery
@@ -82,7 +82,7 @@ func (s *Session) Consume(ctx context.Context, name string, o ConsumeOptions, si
 	return k, nil
 }
 
-// Start lets events through to the sink. The front end first queues its response to the subscription.
+// Start begins passing events to the sink. The front end must queue its subscribe response first.
 func (k *Consumer) Start() {
 	k.events.Lock()
 	defer k.events.Unlock()
@@ -106,7 +106,7 @@ func (e consumerEvents) Deliver(ds []leader.Delivery) {
 	switch {
 	case !k.started:
 		k.early = append(k.early, ds...)
-	case k.cancelErr == nil: // otherwise Close requeues them
+	case k.cancelErr == nil: // otherwise Close requeues the deliveries
 		k.deliver(ds)
 	}
 }
@@ -116,7 +116,7 @@ func (e consumerEvents) Cancelled(err error) {
 	k.abort(aboutQueue(k.Queue.VHost, k.Queue.Name, err))
 }
 
-// maxScratch is the capacity of the delivery slice that a consumer keeps.
+// maxScratch is the maximum capacity of the delivery slice that a consumer keeps for reuse.
 const maxScratch = 256
 
 // deliver tags messages and passes them to the sink. The caller holds k.events.
@@ -199,7 +199,7 @@ func (k *Consumer) Close(outcome leader.Answer) Subscription {
 	k.events.Unlock()
 	k.mu.Lock()
 	if k.unacked.Len() == 0 && outcome == leader.Fail {
-		outcome = leader.Interrupt // the client has received none of the messages that are still on their way
+		outcome = leader.Interrupt // the in-flight messages never reached the client
 	}
 	k.unacked, k.annotations = unacked.List[Consumer]{}, nil
 	if k.timer != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// fixture is a session with the queue q.
+// fixture is a session with a queue named "q".
 type fixture struct {
 	*testing.T
 	backend *coretest.Broker

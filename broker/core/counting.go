@@ -5,8 +5,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// tally counts a session's activity since the last Client.Flush, which adds it to the shared counters. A message
-// therefore costs a few plain additions.
+// tally counts a session's activity until Client.Flush adds the counts to the shared counters. Counting a message
+// therefore takes only a few non-atomic additions.
 type tally struct {
 	listed    bool // in Client.tallied
 	publisher bool // counts as one of the node's publishers
@@ -64,7 +64,7 @@ func (n *tally) flushExchange() {
 // CountAck counts an acknowledgement.
 func (s *Session) CountAck(t stats.QueueType) { s.pendingTally().acks[t]++ }
 
-// Count counts n events at once, for events that are rare or come in batches. Any goroutine may call it.
+// Count adds n directly to the shared counters. It is meant for rare or batched events. Any goroutine may call it.
 func (s *Session) Count(t stats.QueueType, e stats.Event, n int) {
 	s.messages.Add(e, uint64(n))
 	s.c.protocolStats.Messages(t).Add(e, uint64(n))

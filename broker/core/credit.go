@@ -2,9 +2,9 @@ package core
 
 import "github.com/warrenmq/warren/broker/leader"
 
-// The methods in this file are for a Consumer with ConsumeOptions.ExplicitCredit. Any goroutine may call them after
-// Start, also from the Sink or from one of their callbacks. The callbacks are called like methods of the Sink, and not
-// after the consumer has ended.
+// The methods in this file are for a Consumer with ConsumeOptions.ExplicitCredit. After Start, they may be called from
+// any goroutine, including from the Sink and from their own callbacks. The callbacks follow the same rules as Sink
+// methods, and never run after the consumer has ended.
 
 // AddCredit lets the Sink receive n more deliveries. After a negative n, deliveries that were in flight still arrive,
 // and the credit may become negative.
@@ -40,12 +40,12 @@ func (k *Consumer) Drain(done func(unused int, ready uint64)) {
 	})
 }
 
-// CountReady is like Drain, but takes no credit back.
+// CountReady is like Drain, but does not revoke unused credit.
 func (k *Consumer) CountReady(done func(ready uint64)) {
 	k.sub.Drain(true, func(ev leader.Drained) { k.notify(func() { done(ev.Ready) }) })
 }
 
-// WatchActive reports when the consumer becomes the queue's single active consumer, or stops being it.
+// WatchActive registers a callback for when the consumer gains or loses single active consumer status.
 func (k *Consumer) WatchActive(changed func(active bool)) {
 	k.sub.WatchActive(func(active bool) { k.notify(func() { changed(active) }) })
 }
@@ -70,8 +70,8 @@ func (k *Consumer) spendCredit(deliveries int) {
 	k.granted -= deliveries
 }
 
-// syncCredit gives the leader the consumer's credit, as far as MaxUnacked allows. It keeps k.mu during the call, so that
-// a drain cannot overtake credit that is already counted in k.granted.
+// syncCredit forwards the consumer's credit to the leader, up to the MaxUnacked limit. It holds k.mu while doing so,
+// so that a drain cannot overtake credit that is already counted in k.granted.
 func (k *Consumer) syncCredit() {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -68,7 +68,7 @@ func (s *Session) DeclareQueue(ctx context.Context, spec QueueSpec) (QueueInfo, 
 		}
 		if errors.Is(err, leader.ErrNoQueue) && q.ID != missed && c.readBarrier(ctx) {
 			missed = q.ID
-			continue // it was deleted, and this node did not know yet
+			continue // the queue was deleted, but the local definitions were stale
 		}
 		if !mayBeRemoved(err, began) || !c.stillLeased(ctx, attempt) || !c.awaitDeletion(ctx) {
 			return info, aboutQueue(q.VHost, q.Name, err)
@@ -76,9 +76,9 @@ func (s *Session) DeclareQueue(ctx context.Context, spec QueueSpec) (QueueInfo, 
 	}
 }
 
-// redeclareNeedsLeader reports whether a redeclaration must reach the queue's leader even if it needs no counts. Only
-// the leader knows whether an auto-delete or expiring queue is being deleted. A new deduplicating queue stores
-// duplicates until its leader has its settings, which the client that created it may not have sent yet.
+// redeclareNeedsLeader reports whether a redeclare must contact the queue's leader even if no counts are needed. Only
+// the leader knows whether an auto-delete or expiring queue is being deleted. Also, a new deduplicating queue accepts
+// duplicates until the leader receives the queue's settings, and the creating client may not have sent them yet.
 func (c *Client) redeclareNeedsLeader(q *topology.Queue) bool {
 	s := c.settings(q)
 	return q.AutoDelete || s.Expires.Set || s.Deduplication.Enabled()
@@ -87,9 +87,9 @@ func (c *Client) redeclareNeedsLeader(q *topology.Queue) bool {
 // countTimeout is longer than another node usually needs to take over a queue whose leader has died.
 const countTimeout = 3 * time.Second
 
-// fillCounts asks the leader for the counts of an existing queue. They are 0 for a queue without a leader, as in
-// RabbitMQ, so that one such queue cannot keep an application from starting. The exceptions are a transient queue,
-// which is lost with its node, and a queue that expires unless its leader records the declare.
+// fillCounts gets an existing queue's counts from its leader. As in RabbitMQ, a leaderless queue reports 0, so that
+// it cannot keep an application from starting. The exceptions are transient queues, which are lost with their node,
+// and expiring queues, whose leader must record the declare to reset the expiry.
 func (s *Session) fillCounts(ctx context.Context, info *QueueInfo) (err error) {
 	c, q := s.c, info.Queue
 	both, cancel := context.WithTimeout(ctx, CatchUpTimeout+countTimeout)
@@ -175,8 +175,8 @@ func (s *Session) findOrCreateQueue(ctx context.Context, spec *QueueSpec) (*topo
 	}
 }
 
-// compareQueue returns the existing queue of that name, or nil, and the queue that the declaration would leave. The
-// two are the same pointer if the declaration changes nothing.
+// compareQueue returns the existing queue with q's name (or nil), and the queue as it would be after the declaration.
+// The two are the same pointer if the declaration changes nothing.
 func (c *Client) compareQueue(ctx context.Context, q *topology.Queue) (existing, wanted *topology.Queue, err error) {
 	check := topology.CheckQueueEquivalent
 	if c.cfg.RelaxedRedeclare {

@@ -22,7 +22,7 @@ func (q *countedQueues) Counts(ctx context.Context, id queue.ID) (uint64, int, e
 	return q.Queues.Counts(ctx, id)
 }
 
-// The client that created the queue may not have configured it yet. Counts does that if the leader lacks the queue.
+// The creating client may not have configured the queue on its leader yet. In that case, Counts configures it.
 func TestRedeclaringADeduplicatingQueueAlwaysReachesItsLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := coretest.New(t).Config()

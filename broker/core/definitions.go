@@ -16,9 +16,9 @@ func (c *Client) view(read func(*topology.Topology) error) (err error) {
 	return err
 }
 
-// lookup reads the definitions and makes sure that a refusal is not stale. The lease covers
-// acknowledged changes only, and a client can see others (its queue's leader reports a
-// deletion, for example), so the refusal is checked again after a read barrier.
+// lookup reads the definitions and, on a refusal, reads them again after a read barrier in case they were stale.
+// The lease alone is not enough: it covers only acknowledged changes, and a client can learn of a change
+// earlier, for example when a queue's leader reports a deletion.
 func (c *Client) lookup(ctx context.Context, read func(*topology.Topology) error) error {
 	err := c.view(read)
 	if !dependsOnDefinitions(err) {
@@ -49,8 +49,8 @@ func (c *Client) readBarrier(ctx context.Context) bool {
 	return err == nil
 }
 
-// findQueue finds a queue that the client may use, which excludes the exclusive queues of other clients
-// unless an administrator requests them.
+// findQueue looks up a queue for the client. Another client's exclusive queue is accessible only
+// to an administrator's request.
 func (c *Client) findQueue(ctx context.Context, name string) (q *topology.Queue, err error) {
 	err = c.lookup(ctx, func(t *topology.Topology) (err error) {
 		if q = t.Queue(c.Info.VHost, name); q == nil || c.request == nil || !c.request.Administrator {
@@ -76,7 +76,8 @@ func (c *Client) apply(ctx context.Context, command topology.Command) (topology.
 	return r, err
 }
 
-// reportChange calls Request.Changed, or Config.Changed except for exclusive server-named queues and their bindings.
+// reportChange calls Request.Changed or Config.Changed. The latter is skipped for exclusive server-named queues and
+// their bindings.
 func (c *Client) reportChange(change topology.Change) {
 	private := change.Queue != nil && change.Queue.Exclusive && strings.HasPrefix(change.Queue.Name, "amq.")
 	switch {

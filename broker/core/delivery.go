@@ -25,7 +25,7 @@ func (d *Delivery) MayBeDuplicate(now time.Time) bool {
 // Any goroutine may call it.
 func (d *Delivery) Discard() { d.Consumer.returnBytes(d.cost) }
 
-// returnBytes gives byte credit back in a few large grants.
+// returnBytes returns byte credit to the leader, batched into a few large grants.
 func (k *Consumer) returnBytes(bytes int64) {
 	k.mu.Lock()
 	k.written += bytes

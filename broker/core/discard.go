@@ -6,11 +6,11 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// discardUnselected skips the deliveries that the consumer's filter does not select, returns their credit, and
-// returns the others. See ConsumeOptions.DiscardUnselected. The caller holds k.events.
+// discardUnselected returns the deliveries that match the consumer's filter. It skips the rest and refunds their
+// credit. See ConsumeOptions.DiscardUnselected. The caller holds k.events.
 //
-// The queue waits for outcomes even if the consumer has NoAck, so that it can count the skipped messages. The selected
-// messages of such a consumer are acknowledged here.
+// To count the skipped messages, the queue expects settlements even from a NoAck consumer. For such a consumer, the
+// matching messages are acknowledged here.
 func (k *Consumer) discardUnselected(ds []leader.Delivery) (selected []leader.Delivery) {
 	var discarded, acknowledged []queue.Range
 	var bytes int64
@@ -36,7 +36,7 @@ func (k *Consumer) discardUnselected(ds []leader.Delivery) (selected []leader.De
 		return selected
 	}
 	k.sub.Settle(leader.Skip, unacked.Normalize(discarded))
-	if k.NoAck && !k.ExplicitCredit { // its message credit is unlimited
+	if k.NoAck && !k.ExplicitCredit { // this consumer has unlimited message credit
 		k.sub.Credit(0, bytes)
 	} else {
 		k.sub.Credit(skipped, bytes)

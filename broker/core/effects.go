@@ -14,19 +14,19 @@ import (
 
 const (
 	// CatchUpTimeout is how long an operation waits for the session's earlier publishes and requeues. It is shorter
-	// than the default CallTimeout, so that a queue stays usable while another one has no leader.
+	// than the default CallTimeout, so that one leaderless queue does not make other queues unusable.
 	CatchUpTimeout = time.Second
-	// catchUpTargetTimeout applies instead to a queue that the session has published to or settled messages of.
-	// It outlasts a leader election.
+	// catchUpTargetTimeout replaces CatchUpTimeout if the session has published or settled messages on the queue
+	// being inspected. It is longer than a leader election.
 	catchUpTargetTimeout = 3 * time.Second
-	// maxSettledQueues is how many queues a session remembers its latest settlement for.
+	// maxSettledQueues limits the number of queues for which a session tracks its latest settlement.
 	maxSettledQueues = 1024
 )
 
 // publishes counts a session's publishes and their outcomes.
 type publishes struct {
 	sent    uint64        // written only by the client's goroutine
-	flushed atomic.Uint64 // sent, as of the last Client.Flush
+	flushed atomic.Uint64 // value of p.sent at the last Client.Flush
 	done    atomic.Uint64
 	waiter  atomic.Pointer[publishWaiter]
 }
@@ -47,8 +47,8 @@ func (p *publishes) notify() {
 	}
 }
 
-// watch returns a channel that is closed when every publish has an outcome. One goroutine at a time may call it. An
-// earlier channel that is still open then also waits for the publishes that were made since.
+// watch returns a channel that is closed when every publish has an outcome. It must not be called concurrently. If the
+// channel from an earlier call is still open, it stays open until the newer publishes complete too.
 func (p *publishes) watch() <-chan struct{} {
 	w := &publishWaiter{until: p.sent}
 	if earlier := p.waiter.Swap(nil); earlier != nil {
@@ -74,16 +74,16 @@ func (p *publishes) await(ctx context.Context) error {
 	}
 }
 
-// settlements holds the subscription of a session's latest settlement at each queue. A queue commits settlements
-// in order, so waiting for that one covers the earlier ones.
+// settlements records, per queue, the subscription that made the session's latest settlement. A queue commits
+// settlements in order, so it is enough to wait for the latest.
 type settlements struct {
 	latest map[queue.ID]Subscription
-	// visible lists the queues with requeues or rejections since the last catchUp. Acks change no count that a client
-	// sees.
+	// visible lists the queues with requeues or rejections since the last catchUp. Acks are left out because they do
+	// not affect the counts that clients see.
 	visible map[queue.ID]struct{}
 }
 
-// Settle settles deliveries from queue q, and remembers that for AwaitEffects. It takes ownership of ranges.
+// Settle settles deliveries from queue q and records the settlement for AwaitEffects. It takes ownership of ranges.
 func (s *Session) Settle(q queue.ID, sub Subscription, outcome leader.Answer, ranges []queue.Range) {
 	if s.committed {
 		return
@@ -151,9 +151,9 @@ func (s *Session) AwaitEffects(ctx context.Context) error {
 	return s.publishes.await(ctx)
 }
 
-// AwaitReleased waits until the queues know that subscriptions were released. It comes before the client learns
-// that its consumers are gone. Otherwise a later message could still go to them, and be flagged as redelivered or,
-// without acknowledgements, be lost.
+// AwaitReleased waits until the queues have processed the release of the subscriptions. Call it before telling the
+// client that its consumers are gone. Otherwise a later message could still go to one of those consumers, and then be
+// flagged as redelivered or, in no-ack mode, be lost.
 func (c *Client) AwaitReleased(ctx context.Context, released []Subscription) {
 	for _, sub := range released {
 		if err := sub.Released(ctx); err != nil {

@@ -34,7 +34,7 @@ type Error struct {
 	Kind  Kind
 	Text  string // RabbitMQ's explanation; empty for some Internal errors
 	Cause error  // for the log only
-	// TxAborted says that a commit certainly had no effect. After any other error from a commit, it may have had.
+	// TxAborted is set if a commit definitely had no effect. After any other commit error, the outcome is unknown.
 	TxAborted bool
 
 	commitFailed bool // a commit failed, whether or not it took effect
@@ -67,7 +67,7 @@ func errorf(kind Kind, format string, args ...any) error {
 	return &Error{Kind: kind, Text: fmt.Sprintf(format, args...)}
 }
 
-// queueError adds the queue that an error is about, because RabbitMQ's texts name it.
+// queueError attaches the affected queue to an error, because RabbitMQ's error texts include the queue name.
 type queueError struct {
 	resource string
 	err      error

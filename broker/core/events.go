@@ -12,7 +12,7 @@ import (
 type Events interface {
 	// Wanted reports whether the other methods need to be called.
 	Wanted() bool
-	// Login reports a login, which has failed unless err is nil.
+	// Login reports a login attempt. err is nil if it succeeded.
 	Login(c *Info, a auth.Attempt, err error)
 	ConnectionOpened(c *Info)
 	ConnectionClosed(c *Info)

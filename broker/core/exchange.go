@@ -60,8 +60,8 @@ func (c *Client) checkNewExchange(x *topology.Exchange) error {
 	return c.CheckExchangeAccess(auth.Write, topology.CleanName(alternate))
 }
 
-// CheckExchange is a passive declare: it fails unless the exchange exists. Clients use a built-in exchange as
-// a health check, and that result never changes, so it works without a majority.
+// CheckExchange is a passive declare: it fails unless the exchange exists. Checking a built-in exchange works
+// without a majority, because those exchanges always exist and clients use them for health checks.
 func (s *Session) CheckExchange(ctx context.Context, name string) error {
 	c, builtIn := s.c, strings.HasPrefix(name, "amq.")
 	await := c.RequireLease

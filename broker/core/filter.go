@@ -85,7 +85,7 @@ func (k *Subscriber) useFilter(text string, compiled *filter.Filter) {
 	}
 }
 
-// applyBrowse validates x-browse. A stream's consumers never remove messages, so there it changes nothing.
+// applyBrowse validates x-browse. The argument has no effect on streams, whose consumers never remove messages.
 func (k *Subscriber) applyBrowse() error {
 	browse, err := k.booleanArgument(BrowseArgument)
 	if err != nil || !browse || k.Queue.Stream() {
@@ -110,8 +110,8 @@ func (k *Subscriber) applyBrowse() error {
 	return nil
 }
 
-// applyStreamFilter validates x-stream-filter. As in RabbitMQ, x-stream-match-unfiltered has no effect without it.
-// RabbitMQ ignores values of the wrong type, and then delivers messages that the consumer does not expect.
+// applyStreamFilter validates x-stream-filter. As in RabbitMQ, x-stream-match-unfiltered alone has no effect. Values
+// of the wrong type are rejected, whereas RabbitMQ ignores them and delivers messages the consumer does not expect.
 func (k *Subscriber) applyStreamFilter() error {
 	value, ok := k.Arguments[streamFilter]
 	if !ok {

@@ -15,9 +15,9 @@ const (
 	// flowAfter is how long a publish must wait before its connection is in the state "flow". It is
 	// also the interval at which publishing connections are sampled.
 	flowAfter = 500 * time.Millisecond
-	// flowLogAfter is how long a connection must be in that state before it is logged.
+	// flowLogAfter is how long a connection must be in the "flow" state before a message is logged.
 	flowLogAfter = time.Second
-	// flowLogEvery limits those log lines to one per cause in this time.
+	// flowLogEvery is the minimum interval between "flow" log messages with the same cause.
 	flowLogEvery = 10 * time.Second
 )
 
@@ -39,7 +39,7 @@ type flow struct {
 	sampled  atomic.Uint32 // a stats.WaitCause that only sampling can detect
 }
 
-// blocking reports whether the connection's reader is in one of the waits.
+// blocking reports whether the connection's reader is blocked in any of the waits that f tracks.
 func (f *flow) blocking() bool {
 	return f.queue.Long(0) || f.commit.Long(0) || f.metadata.Long(0) || f.quota.throttled.Long(0)
 }
@@ -81,9 +81,9 @@ func (c *Client) watchFlow() {
 	wait.Signal(m.wake)
 }
 
-// flowMonitor samples the connections that have published recently or are still waiting. It finds
-// the waits that no goroutine blocks on, and reports all waits in metrics and the log. Without
-// publishers it does nothing.
+// flowMonitor samples the connections that have published recently or are still waiting. It detects
+// stalls in which no goroutine is blocked, and reports all waits in metrics and the log. It is idle
+// when there are no publishers.
 type flowMonitor struct {
 	wake chan struct{}
 
@@ -102,7 +102,7 @@ type flowState struct {
 	since      time.Time // when the cause began
 	logged     bool
 	outputFull bool
-	awaited    map[*Session]uint64 // how many publishes each session had made, if some had no outcome
+	awaited    map[*Session]uint64 // publish count of each session that had unconfirmed publishes
 }
 
 func (m *flowMonitor) run(ctx context.Context) {
@@ -180,8 +180,8 @@ func (s *flowState) sample(c *Client, interval time.Duration) {
 	}
 }
 
-// stalls reports two conditions if they have lasted since the previous sample: a publish has no
-// outcome yet, and the client's unread responses keep the connection from reading.
+// stalls reports which of two conditions have persisted since the previous sample: a publish is still
+// unconfirmed, or reading is paused because the client is not reading its responses.
 func (s *flowState) stalls(c *Client) (unconfirmed, unread bool) {
 	var awaited map[*Session]uint64
 	for _, session := range c.listSessions() {
@@ -216,7 +216,7 @@ func (s *flowState) change(c *Client, cause stats.WaitCause) {
 	s.cause, s.since, s.logged = cause, time.Now(), false
 }
 
-// log reports a lasting wait. Alarms and full storage quotas are logged where they block.
+// log logs a long wait. Waits for alarms and full storage quotas are logged by the code that blocks on them.
 func (m *flowMonitor) log(c *Client, s *flowState) {
 	reason := c.flow.reason(s.cause)
 	if reason == "" || s.logged || time.Since(s.since) < flowLogAfter || time.Since(m.logged[s.cause]) < flowLogEvery {

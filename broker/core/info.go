@@ -101,7 +101,7 @@ type ConsumerInfo struct {
 	Browse     bool
 }
 
-// Connections lists the open connection with that name, or all of them for "", sorted by name.
+// Connections returns the named open connection. If name is "", it returns all open connections, sorted by name.
 func (b *Broker) Connections(name string) []Info {
 	clients := b.named(name)
 	infos := make([]Info, len(clients))
@@ -153,7 +153,7 @@ func (b *Broker) Owners(ids []string) (infos []Info) {
 	return infos
 }
 
-// Channels lists the channels of the open connection with that name, or of all for "", in no order.
+// Channels lists the channels of the named open connection, or of all connections if the name is "", unsorted.
 func (b *Broker) Channels(connection string) (list []ChannelInfo) {
 	for _, c := range b.named(connection) {
 		for _, s := range c.listSessions() {

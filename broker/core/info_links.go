@@ -7,7 +7,7 @@ type SessionLister interface {
 	Sessions() []SessionInfo
 }
 
-// SessionInfo describes an AMQP 1.0 session to operators. Directions are the broker's.
+// SessionInfo describes an AMQP 1.0 session to operators. Incoming and outgoing are relative to the broker.
 type SessionInfo struct {
 	Channel              uint16
 	HandleMax            uint32
@@ -25,7 +25,7 @@ type SessionInfo struct {
 type LinkInfo struct {
 	Handle         uint32
 	Name           string
-	Address        string // the target of an incoming link, "" if it is null, or the source of an outgoing link
+	Address        string // target of an incoming link ("" if null), or source of an outgoing link
 	SettleMode     string // the sender's mode: "unsettled", "settled" or "mixed"
 	MaxMessageSize uint64 // 0: no limit
 	DeliveryCount  uint32

@@ -25,8 +25,8 @@ func (c *Client) RequireLease(ctx context.Context) error {
 	return c.awaitLease(ctx, c.cfg.Lease.Await)
 }
 
-// preferLease precedes an operation that only uses a queue. Without a majority it proceeds with
-// the definitions and permissions that this node has, so that queues can still be drained.
+// preferLease waits for the lease before an operation that only uses a queue. Without a majority, it falls
+// back to this node's definitions and permissions, so that queues can still be drained.
 func (c *Client) preferLease(ctx context.Context) error {
 	return c.awaitLease(ctx, c.cfg.Lease.AwaitUnlessOffline)
 }
@@ -36,13 +36,13 @@ func (c *Client) awaitLease(ctx context.Context, await func(context.Context, tim
 	if c.cfg.Lease.Covers(received) {
 		return nil
 	}
-	bounded, cancel := context.WithTimeout(ctx, c.cfg.CallTimeout*9/10) // the client has the error within CallTimeout
+	bounded, cancel := context.WithTimeout(ctx, c.cfg.CallTimeout*9/10) // so that the client gets the error within CallTimeout
 	defer cancel()
 	return unavailable(await(bounded, received))
 }
 
-// awaitVisible precedes a response that reveals definitions which were just read. The client may
-// rely on them through any other node as soon as it has the response.
+// awaitVisible waits until the definitions just read are visible on all nodes. Call it before sending a
+// response that reveals them, because the client may immediately use them through another node.
 func (c *Client) awaitVisible(ctx context.Context) error {
 	if err := c.RequireLease(ctx); err != nil {
 		return err

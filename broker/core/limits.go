@@ -70,7 +70,7 @@ func (c *Client) CheckBodySize(bytes uint64) error {
 	return errorf(PreconditionFailed, "message size %d is larger than configured max size %d", bytes, limit)
 }
 
-// CheckConsumerCount rejects another consumer for a session that already has the given number.
+// CheckConsumerCount returns an error if a session with the given number of consumers may not add another.
 func (s *Session) CheckConsumerCount(existing int) error {
 	if limit := s.c.cfg.MaxConsumers; limit > 0 && existing >= limit {
 		return errorf(NotAllowed, "reached maximum (%d) of consumers per channel", limit)

@@ -55,8 +55,8 @@ func (k *Consumer) Modify(tag uint64, outcome leader.Answer, annotations queue.A
 	return nil
 }
 
-// limitAnnotations waits for the consumer's commits whenever it, or its client, has sent as many annotations as a
-// queue can keep. They stay in memory until they are committed, and one outcome can apply to a million deliveries.
+// limitAnnotations waits for the consumer's commits whenever the annotations sent by the consumer or its client reach
+// a queue's limit. Annotations stay in memory until committed, and one outcome can apply to a million deliveries.
 func (k *Consumer) limitAnnotations(size int) error {
 	c := k.session.c
 	if max(c.annotationBytes, k.annotationBytes)+size > queue.MaxQueueAnnotationBytes {
@@ -73,8 +73,8 @@ func (k *Consumer) limitAnnotations(size int) error {
 	return nil
 }
 
-// keepAnnotations remembers the annotations of an unacknowledged delivery, so that Modify can merge and check them.
-// Those of settled deliveries are removed in bulk, so that settling costs nothing extra. The caller holds k.mu.
+// keepAnnotations saves the annotations of an unacknowledged delivery, so that Modify can merge and check them.
+// Entries for settled deliveries are removed later in bulk, to keep settling cheap. The caller holds k.mu.
 func (k *Consumer) keepAnnotations(d *Delivery) {
 	a := d.Message.Extensions.Annotations()
 	if len(a) == 0 || k.start.From != 0 {

@@ -6,12 +6,12 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// A mover is a client that takes messages out of one queue to put them into another: a shovel, a federation link or
-// a migration. It removes the original when it gets the confirm, so what it publishes is the only copy. Such a message
-// is never dropped as a duplicate, and its x-deliver-at header is not applied again.
+// A mover is a client that moves messages between queues: a shovel, a federation link or a migration. It removes the
+// original when it gets the confirm, so the message it publishes is the only copy. Such a message is never dropped
+// as a duplicate, and its x-deliver-at header is not applied again.
 //
-// The mark is on the connection, because a header would stay on the message and exempt a consumer that republishes it.
-// It needs no permission: any publisher can get the same result by omitting the ID and the header.
+// Movers are identified by connection, because a header would stay on the message and also exempt a consumer that
+// republishes it. No permission is needed: any publisher gets the same result by omitting the ID and x-deliver-at.
 
 // isMover recognizes movers by the client properties that RabbitMQ and all releases of Warren send.
 func (i *Info) isMover() bool {
@@ -29,6 +29,6 @@ func (i *Info) isMover() bool {
 func (p *Publication) exemptFromDeduplication() {
 	p.Message.DuplicateCheck, p.Message.Hops = queue.NeverDuplicate(), 0
 	if len(p.Route.Delayed) > 0 {
-		p.Message.Hops = 1 // unlike the check, this is still known when the message leaves the delayed exchange
+		p.Message.Hops = 1 // unlike DuplicateCheck, Hops survives a delayed exchange
 	}
 }

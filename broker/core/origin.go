@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// resolveOrigin sets Origin for a mover. It replaces a stream consumer's relative start with the offset that it reports.
+// resolveOrigin sets Origin for a mover. On a stream, it replaces a relative start with the offset reported in Origin.
 func (k *Subscriber) resolveOrigin(ctx context.Context) error {
 	c := k.session.c
 	if !c.mover || c.cfg.ClusterID == nil {
@@ -27,7 +27,7 @@ func (k *Subscriber) resolveOrigin(ctx context.Context) error {
 	return nil
 }
 
-// firstSeq finds out where a stream consumer starts, with a subscription that has no credit.
+// firstSeq finds a stream consumer's start position by subscribing with zero credit.
 func (k *Subscriber) firstSeq(ctx context.Context) (uint64, error) {
 	if k.start.From == leader.FromSeq {
 		return k.start.Seq, nil

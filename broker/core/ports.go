@@ -13,8 +13,8 @@ import (
 
 // Publisher sends messages to queues anywhere in the cluster.
 type Publisher interface {
-	// Publish copies m, which is borrowed during the call, into the batch for each group of to. It keeps the order of
-	// one caller's calls. r.Confirms, if set, is notified once: with nil when m is committed and applied in every
+	// Publish copies m into the batch of each target queue's group, and does not retain m. Calls from one caller stay
+	// in order. r.Confirms, if set, is notified once: with nil when m is committed and applied in every
 	// group, or with an error when it never will be. It is not notified if Publish itself fails. Publish blocks while
 	// too many bytes are unconfirmed, until ctx ends, and records the wait in confirm.WaitOf(ctx).
 	Publish(ctx context.Context, to []queue.ID, m *queue.Message, r confirm.Receipt) error
@@ -24,11 +24,11 @@ type Publisher interface {
 type Definitions interface {
 	// View calls a function with this node's copy of the definitions, which it must not change or keep.
 	View(func(*topology.Topology))
-	// Current is a read barrier: it returns when View has everything that any node has shown before. It fails
-	// without a majority.
+	// Current is a read barrier: when it returns, View includes every change that was visible on any node before the
+	// call. It fails without a majority.
 	Current(ctx context.Context) error
-	// Apply changes the definitions, and returns when every node that holds a Lease has the change. It places a new
-	// queue. Without a majority it fails with leader.ErrUnavailable, at the latest when ctx ends.
+	// Apply changes the definitions, and returns when every node that holds a Lease has the change. It also chooses a
+	// new queue's placement. Without a majority it fails with leader.ErrUnavailable, at the latest when ctx ends.
 	Apply(ctx context.Context, c topology.Command) (topology.Result, error)
 }
 
@@ -72,7 +72,7 @@ type Subscription interface {
 	// Drain calls done once, in order with the deliveries, when the message credit is used or the queue has nothing
 	// more for the consumer. Unless keepCredit is set, it takes the unused credit back.
 	Drain(keepCredit bool, done func(leader.Drained))
-	// WatchActive calls changed, in order with the deliveries, when the result of Active changes.
+	// WatchActive registers a callback for changes in Active. The calls are ordered with the deliveries.
 	WatchActive(changed func(active bool))
 	// Cancel stops deliveries: none arrives after it returns. Unacknowledged messages can still be settled.
 	Cancel(ctx context.Context) error
@@ -81,7 +81,7 @@ type Subscription interface {
 	// Release ends the subscription and settles its unacknowledged messages with the given outcome. As with Cancel,
 	// an auto-delete queue is deleted after its last consumer.
 	Release(unacked leader.Answer)
-	// Released returns when the queue's leader knows of Release, and so sends this consumer no later message.
+	// Released returns once the queue's leader has processed Release and will send this consumer no more messages.
 	Released(ctx context.Context) error
 }
 
@@ -103,7 +103,7 @@ type Alarms interface {
 // Admission enforces the limits of virtual hosts and users.
 type Admission interface {
 	// Admit counts a connection, or refuses it with an *auth.Error of kind ErrNotAllowed. release is called once, when
-	// the connection ends. It is called before the virtual host is looked up, and an unknown one has no limit.
+	// the connection ends. Admit runs before the virtual host is looked up; an unknown virtual host has no limit.
 	Admit(ctx context.Context, c Info) (release func(), err error)
 	// MaxChannels returns the user's channel limit, if there is one.
 	MaxChannels(user string) (limit int, limited bool)
@@ -124,8 +124,8 @@ type Lease interface {
 }
 
 // Cleanup keeps a declare from finding a queue or an exchange that the broker is about to remove,
-// for example because the client's previous node has failed. Both methods return when the named
-// object is gone or stays, and fail with leader.ErrUnavailable when ctx ends first.
+// for example because the client's previous node has failed. Both methods wait until the named object
+// is removed or is known to remain. They fail with leader.ErrUnavailable if ctx ends first.
 type Cleanup interface {
 	AwaitQueueCleanup(ctx context.Context, vhost, name string) error
 	AwaitExchangeCleanup(ctx context.Context, vhost, name string) error

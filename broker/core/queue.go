@@ -25,7 +25,7 @@ func (c *Client) readableQueue(ctx context.Context, name string) (*topology.Queu
 // Purge removes the ready messages of a queue and returns their number.
 func (s *Session) Purge(ctx context.Context, name string) (uint64, error) {
 	if topology.IsReplyQueue(name) {
-		return 0, nil // it stores nothing
+		return 0, nil // a reply queue stores no messages
 	}
 	q, err := s.c.readableQueue(ctx, name)
 	if err != nil {
@@ -52,7 +52,7 @@ func (s *Session) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpt
 		return 0, err
 	}
 	if topology.IsReplyQueue(name) {
-		return 0, nil // it is deleted only with its consumer
+		return 0, nil // a reply queue is deleted only when its consumer ends
 	}
 	q, err := c.findQueue(ctx, name)
 	if errors.Is(err, topology.ErrNotFound) {

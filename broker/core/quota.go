@@ -15,7 +15,7 @@ import (
 // ErrQuota is the cause of the error for a publish that cannot wait for a quota.
 var ErrQuota = errors.New("quota reached")
 
-// quotaPatience is how long a publish with FailOnQuota waits for its turn.
+// quotaPatience is how long a publish with FailOnQuota waits for a quota before it fails.
 const quotaPatience = time.Second
 
 // clientQuotas is a client's state for the quotas of its user and virtual host. Only its goroutine uses it.
@@ -41,15 +41,15 @@ func (f *quotaFlow) throttleCause() stats.WaitCause {
 	return stats.WaitRateQuota
 }
 
-// Check is Route for a message that will be routed again before it is published. It does not count against quotas.
+// Check is like Route, but charges no quotas. It is for a message that will be routed again before it is published.
 func (s *Session) Check(ctx context.Context, p *Publication) error {
 	s.c.quotas.checking = true
 	defer func() { s.c.quotas.checking = false }()
 	return s.Route(ctx, p)
 }
 
-// awaitQuotas delays a routed message until the quotas admit it, and marks it with its owner if the user's stored bytes
-// are limited. Like an alarm, the wait keeps the connection from being read.
+// awaitQuotas delays a routed message until the quotas admit it. If the user has a storage quota, it also records the
+// user as the message's owner. As during an alarm, the connection is not read while waiting.
 func (s *Session) awaitQuotas(ctx context.Context, p *Publication) error {
 	q, m := &s.c.quotas, &p.Message
 	if !q.Limited() || q.checking {
@@ -81,8 +81,8 @@ func (c *Client) setOwner(m *queue.Message) {
 	m.Extensions = q.extensions
 }
 
-// waitForQuotas waits until the message is admitted. A client that has received a blocked notification stays blocked
-// until then.
+// waitForQuotas waits until the message is admitted. If the client was notified that it is blocked, it is not
+// unblocked before the wait ends.
 func (c *Client) waitForQuotas(ctx context.Context, p *Publication, queues int, w quota.Wait) error {
 	f, began := &c.flow.quota, time.Now()
 	var giveUp <-chan time.Time

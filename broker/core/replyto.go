@@ -21,8 +21,8 @@ func (s *Session) declareReplyQueue(ctx context.Context) (*topology.Queue, error
 	return result.Queue, aboutQueue(s.vhost(), topology.ReplyTo, err)
 }
 
-// CheckReplyConsumer rejects a reply consumer that acknowledges, a second one in the session, and a consumer of
-// another session's reply queue. NewSubscriber calls it too.
+// CheckReplyConsumer rejects a direct reply-to consumer that does not use no-ack, is the session's second, or
+// consumes from another session's reply queue. NewSubscriber also runs this check.
 func (s *Session) CheckReplyConsumer(name string, noAck bool) error {
 	switch {
 	case name == topology.ReplyTo && !noAck:

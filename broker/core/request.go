@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Request is the caller of an operation that arrives without a connection, as those of the HTTP API do.
+// Request describes the caller of an operation that has no client connection, such as an HTTP API request.
 type Request struct {
 	Identity *auth.Identity
 	VHost    string
@@ -16,7 +16,7 @@ type Request struct {
 	Administrator bool
 	// Queues is used instead of Config.Queues to purge and delete.
 	Queues QueueAdmin
-	// Changed is called instead of Config.Changed, and for every change.
+	// Changed replaces Config.Changed. Unlike Config.Changed, it is called for every change.
 	Changed func(topology.Change)
 }
 
@@ -38,8 +38,8 @@ func (c *Client) queueAdmin() QueueAdmin {
 	return c.cfg.Queues
 }
 
-// existingName returns the name under which to look up a queue or an exchange. A Request addresses the exact name,
-// because a definitions import can create one with line breaks, and the stripped name may belong to another object.
+// existingName returns the name under which to look up a queue or an exchange. For a Request, line breaks are not
+// stripped: imported definitions can have names with line breaks, and the stripped name may belong to another object.
 func (c *Client) existingName(name string) string {
 	if c.request != nil {
 		return name
@@ -58,7 +58,7 @@ func (c *Client) redeclares(name string, exchange bool) (exists bool) {
 	return exists
 }
 
-// WithoutResource returns err without the name of the queue that this package has added to it.
+// WithoutResource strips the queue name that this package attached to err.
 func WithoutResource(err error) error {
 	if e, ok := errors.AsType[*queueError](err); ok {
 		return e.err

@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/broker/internal/wait"
 )
 
-// revocations are the users whose permissions have changed. A consumer's permission is checked only when it
-// subscribes, so it must be checked again after a change. RabbitMQ does that only when a client renews its secret.
+// revocations tracks users whose permissions have changed, so that their consumers can be rechecked. Permissions are
+// otherwise checked only on subscribe. RabbitMQ rechecks consumers only when a client renews its secret.
 type revocations struct {
 	wake chan struct{}
 
@@ -19,8 +19,8 @@ type revocations struct {
 // maxRevokedUsers limits the users that are remembered by name. Above it, all clients are checked.
 const maxRevokedUsers = 1000
 
-// Revise makes the clients of a user, or of all users for "", cancel the consumers that they may no longer have.
-// It is called after permissions have changed, and does not block.
+// Revise cancels a user's consumers that are no longer authorized. An empty user means all users.
+// Call it after permissions change. It does not block.
 func (b *Broker) Revise(user string) {
 	r := &b.revoked
 	r.mu.Lock()

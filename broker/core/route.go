@@ -23,14 +23,14 @@ type Publication struct {
 	// only with the metadata lease.
 	Reliable  bool
 	Mandatory bool
-	// FailOnAlarm makes Route fail with ResourceError where it would wait for a resource alarm or a quota. It is for
-	// a connection that carries the traffic of many clients.
+	// FailOnAlarm makes Route fail with ResourceError instead of waiting for a resource alarm or a quota. It is for
+	// connections that carry the traffic of many clients.
 	FailOnAlarm bool
 	// FailOnQuota makes Route fail with ErrQuota if a storage quota is full, or after a short wait for any quota.
 	FailOnQuota bool
 	// AliasKeys are other spellings of the routing key. They are routed too, without a permission check of their own.
 	AliasKeys []string
-	// Waiter, if set, makes Route fail with ErrWouldWait where Route or Publish would wait.
+	// Waiter, if set, makes Route return ErrWouldWait if Route or Publish would otherwise block.
 	Waiter *Waiter
 
 	// Route is set by Session.Route. Its slices are valid until the session routes again.
@@ -65,7 +65,7 @@ func (s *Session) route(ctx context.Context, p *Publication) error {
 	c.watchFlow()
 	received := c.requestTime()
 	if !c.cfg.Lease.Covers(received) {
-		s.writable.valid = false // may have been filled without a lease
+		s.writable.valid = false // the cache may have been filled without a lease
 		var err error
 		if p.Waiter == nil {
 			err = c.awaitPublishLease(ctx, received, p.Reliable)

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// AMQP's framing enforces the first two limits, and other protocols must not get around them.
+// AMQP framing enforces the first two limits below. Other protocols must not be able to bypass them.
 func TestRouteRejectsWhatAnAMQPConsumerCouldNotReceive(t *testing.T) {
 	withQueue(t, func(c *core.Config) { c.MaxPropertyBytes, c.MaxMessageBytes = 100, 1000 }, func(f *fixture) {
 		for want, m := range map[string]queue.Message{

@@ -43,7 +43,7 @@ func (c *Client) Sent(bytes int) {
 	}
 }
 
-// Sample adds the counters of the active connections and channels to their histories. keep limits each history.
+// Sample adds the counters of active connections and channels to their histories, with the given retention.
 func (b *Broker) Sample(second int64, keep stats.Retention) {
 	b.dirty.mu.Lock()
 	clients := b.dirty.clients

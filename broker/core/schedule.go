@@ -6,11 +6,11 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// setDueTime turns the header x-deliver-at into the extension that queues act on. Below level 3 it only logs
-// a warning: earlier releases accept the header, so a refusal would break publishers during a rolling upgrade.
+// setDueTime converts the x-deliver-at header to the due-time extension that queues use. Below level 3 it only logs
+// a warning: earlier releases accept the header, so rejecting it would break publishers during a rolling upgrade.
 func (s *Session) setDueTime(p *Publication) error {
 	name, value, ok := p.View.RequestedDueTime()
-	if !ok || s.c.mover { // a moved message was ready at its source
+	if !ok || s.c.mover { // a moved message was already due in its source queue
 		return nil
 	}
 	if err := s.c.view(func(t *topology.Topology) error { return t.RequireLevel(level.Third, "scheduling") }); err != nil {

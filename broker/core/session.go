@@ -39,7 +39,7 @@ type Session struct {
 	replyQueue    string // the direct reply-to consumer's queue
 	tally         *tally // nil until the first publish or acknowledgement
 	settlements   settlements
-	committed     bool // the settlements that follow were applied by a transaction
+	committed     bool // set while settling deliveries that a transaction already applied
 	closed        bool
 	waiters       []*Waiter
 	lastConsumers int32 // consumer count when the session stopped

@@ -28,7 +28,7 @@ func (k *Consumer) Settle(tag uint64, outcome leader.Answer) bool {
 	return ok
 }
 
-// SettleThrough is like Settle for the consumer's deliveries up to and including tag, or all of them for 0.
+// SettleThrough is like Settle for the consumer's deliveries up to and including tag. Tag 0 means all deliveries.
 func (k *Consumer) SettleThrough(tag uint64, outcome leader.Answer) bool {
 	k.beginGathering(outcome)
 	k.mu.Lock()
@@ -62,7 +62,7 @@ func (k *Consumer) flush() {
 	}
 }
 
-// SettleNow is like Settle, but any goroutine may call it, and nothing is gathered. Unknown tags are ignored.
+// SettleNow is like Settle, but does not buffer, and any goroutine may call it. Unknown tags are ignored.
 func (k *Consumer) SettleNow(outcome leader.Answer, tags ...uint64) {
 	var ranges []queue.Range
 	settled := 0
@@ -84,7 +84,7 @@ func (k *Consumer) SettleNow(outcome leader.Answer, tags ...uint64) {
 	}
 }
 
-// Settled waits until the settlements that were passed on are committed. Any goroutine may call it.
+// Settled waits until the settlements already sent to the queue are committed. Any goroutine may call it.
 func (k *Consumer) Settled(ctx context.Context) error { return k.sub.Settled(ctx) }
 
 // Unacked returns the number of unacknowledged deliveries. Any goroutine may call it.
@@ -126,7 +126,7 @@ func (k *Consumer) track(ds []Delivery) {
 	}
 }
 
-// refill grants the message credit that the consumer lacks.
+// refill tops up the consumer's message credit.
 func (k *Consumer) refill() {
 	if k.ExplicitCredit {
 		k.syncCredit()
@@ -147,9 +147,9 @@ func (k *Consumer) refill() {
 
 func (k *Consumer) clock() int64 { return int64(time.Since(k.session.openedAt)) }
 
-// WatchTimeout lets the front end requeue overdue deliveries, and so keep the consumer. requeue is called like a method
-// of the Sink, and again while deliveries are overdue. If it returns false, the consumer is cancelled. WatchTimeout
-// must precede Start.
+// WatchTimeout lets the front end requeue overdue deliveries instead of losing the consumer. The callback follows the
+// rules for Sink methods, and is called repeatedly while deliveries are overdue. If it returns false, the consumer is
+// cancelled. Call WatchTimeout before Start.
 func (k *Consumer) WatchTimeout(requeue func() bool) { k.requeueOverdue = requeue }
 
 func (k *Consumer) checkTimeout() {

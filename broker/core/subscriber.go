@@ -68,8 +68,8 @@ type ConsumeOptions struct {
 	Prefetch  int            // 0: no limit
 	Arguments map[string]any // such as x-priority and x-filter; must not be changed
 	Filters   filter.Set     // for AMQP 1.0 consumers, which have no x-filter
-	// DiscardUnselected says that the queue exists only for this subscription, so no other consumer would take the
-	// messages that x-filter does not select. Session.Consume then receives all messages and skips those itself.
+	// DiscardUnselected means that the queue exists only for this subscription, so no other consumer would take messages
+	// that do not match x-filter. Session.Consume then receives all messages and skips the non-matching ones locally.
 	DiscardUnselected bool
 	// ExplicitCredit makes Session.Consume ignore Prefetch. The consumer starts without message credit, and gets it
 	// only from Consumer.AddCredit. It needs level 3.
@@ -113,7 +113,7 @@ const (
 	minDeliveryWindow = 64 << 10
 )
 
-// Credit returns the message credit that the queue's leader may have while the given number of deliveries is unacknowledged.
+// Credit returns the maximum message credit to grant the queue's leader, given the number of unacknowledged deliveries.
 func (k *Subscriber) Credit(unacked int) int {
 	if k.Prefetch > 0 {
 		return k.Prefetch - unacked
@@ -191,7 +191,7 @@ func (k *Subscriber) Subscribe(ctx context.Context, messages int, bytes int64, s
 	return sub, nil
 }
 
-// Unlist removes a consumer that has ended from listings. Any goroutine may call it, also repeatedly.
+// Unlist removes an ended consumer from listings. It is idempotent, and any goroutine may call it.
 func (k *Subscriber) Unlist() {
 	c := k.session.c
 	c.mu.Lock()
@@ -247,16 +247,16 @@ func (k *Subscriber) currentQueue() (q *topology.Queue) {
 	return q
 }
 
-// HasGroups reports whether the queue has message groups now. If so, the broker must not requeue some of the
-// consumer's deliveries and let it acknowledge later ones. Any goroutine may call it.
+// HasGroups reports whether the queue currently uses message groups. If so, the broker must not requeue earlier
+// deliveries while letting the consumer acknowledge later ones. Any goroutine may call it.
 func (k *Subscriber) HasGroups() bool {
 	q := k.currentQueue()
 	return q != nil && k.session.c.settings(q).GroupKey != ""
 }
 
-// DeleteQueueIfUnused deletes the auto-delete queue of a cancelled consumer, if it has no other consumer. That
-// must happen before the client learns of the cancellation. Otherwise a client that declares the queue again at
-// once, as kombu does, would get the old one. Any goroutine may call it.
+// DeleteQueueIfUnused deletes a cancelled consumer's auto-delete queue if no other consumer remains. Call it before
+// notifying the client of the cancellation. Otherwise a client that redeclares the queue immediately, as kombu
+// does, would get the old queue. Any goroutine may call it.
 func (k *Subscriber) DeleteQueueIfUnused(ctx context.Context) {
 	if !k.Queue.AutoDelete || k.Browse {
 		return

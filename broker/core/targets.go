@@ -15,7 +15,7 @@ type targets struct {
 	queues map[queue.ID]struct{}
 }
 
-// maxTargets is how many queues a session remembers. Beyond that, it starts over.
+// maxTargets limits the target queues tracked per session. The set is cleared when it is full.
 const maxTargets = 1 << 16
 
 func (t *targets) add(ids []queue.ID) {

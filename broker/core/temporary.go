@@ -27,8 +27,8 @@ func (s *Session) DeclareTemporaryQueue(ctx context.Context, prefix string) (*to
 	return result.Queue, aboutQueue(s.vhost(), name, err)
 }
 
-// DeleteTemporaryQueue deletes a queue from DeclareTemporaryQueue, whatever the client's permissions are by now.
-// If that fails, the queue is deleted when the connection ends.
+// DeleteTemporaryQueue deletes a queue created by DeclareTemporaryQueue, without checking permissions.
+// If the deletion fails, the queue is deleted when the connection ends.
 func (s *Session) DeleteTemporaryQueue(ctx context.Context, q *topology.Queue) {
 	if ctx.Err() != nil {
 		return // the connection is ending

@@ -67,11 +67,11 @@ func (tx *Transaction) Rollback() {
 type CommitHooks struct {
 	// Return gives an unroutable mandatory message back to the client.
 	Return func(*queue.Message)
-	// Waiting is called when all messages are sent, if any went to a queue. It may block until the client is woken,
-	// which happens when all outcomes are known.
+	// Waiting is called after all messages are sent, if at least one was routed to a queue. It may block until
+	// Client.Wake, which is called once all outcomes are known.
 	Waiting func()
-	// Settle is called after a successful commit. In it, the front end settles the deliveries that it has added to the
-	// transaction, as it would outside a transaction. After an atomic commit, that only updates credit and counters.
+	// Settle is called after a successful commit, so that the front end can settle the transaction's deliveries as it
+	// would outside a transaction. After an atomic commit, settling only updates credit and counters.
 	Settle func()
 }
 
@@ -160,7 +160,7 @@ func (s *Session) publishAll(ctx context.Context, messages []Publication, hooks 
 	return nil
 }
 
-// partialCommit is the error for a commit that failed after a part of it may have taken effect.
+// partialCommit returns the error for a failed commit that may have partly taken effect.
 func partialCommit(cause error) error {
 	return &Error{Kind: PreconditionFailed, Text: "partial tx completion", Cause: fmt.Errorf("commit: %w", cause), commitFailed: true}
 }

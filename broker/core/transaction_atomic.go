@@ -22,7 +22,7 @@ type Committer interface {
 	Commit(ctx context.Context, messages []queue.Routed, settlements []Settlement) error
 }
 
-// Settlement is one outcome for deliveries of a subscription.
+// Settlement applies one outcome to a set of deliveries from one subscription.
 type Settlement struct {
 	Subscription Subscription
 	Outcome      leader.Answer
@@ -45,8 +45,8 @@ type TagOutcome struct {
 	Outcome leader.Answer
 }
 
-// SettleTags calls Settle for the deliveries that Consumer.Settle would settle for these tags, or
-// Consumer.SettleThrough if cumulative is set. They stay unacknowledged in the Consumer.
+// SettleTags adds the outcomes of the tagged deliveries to the transaction. Tags work as in Consumer.Settle, or as in
+// Consumer.SettleThrough if cumulative is set. The deliveries stay unacknowledged in the Consumer.
 func (tx *Transaction) SettleTags(k *Consumer, outcomes []TagOutcome, cumulative bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -110,8 +110,8 @@ func (s *Session) commitAtomically(ctx context.Context, messages []Publication, 
 	}
 }
 
-// routedMessages counts a transaction's messages, returns the unroutable ones to the client, and lists the others.
-// ordered reports that they may have to follow earlier publishes of the session.
+// routedMessages counts a transaction's messages, sends the unroutable ones back to the client, and returns the rest.
+// The ordered result is true if they may need to be stored after the session's earlier publishes.
 func (s *Session) routedMessages(messages []Publication, hooks CommitHooks) (routed []queue.Routed, ordered bool) {
 	routed = make([]queue.Routed, 0, len(messages))
 	pending := s.publishes.pending()

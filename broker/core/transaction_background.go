@@ -56,7 +56,7 @@ func (tx *Transaction) StartCommit(ctx context.Context, notify func()) *Backgrou
 	return b
 }
 
-// awaitOutcomes waits for a channel from publishes.watch, unless it is nil.
+// awaitOutcomes waits for a channel returned by publishes.watch to close. It returns at once for a nil channel.
 func (c *Client) awaitOutcomes(ctx context.Context, reached <-chan struct{}) error {
 	if reached == nil {
 		return nil
@@ -77,8 +77,8 @@ func (c *Client) awaitOutcomes(ctx context.Context, reached <-chan struct{}) err
 // Done is closed when the result is known.
 func (b *BackgroundCommit) Done() <-chan struct{} { return b.done }
 
-// Finish returns the result like Transaction.Commit, and calls settle like CommitHooks.Settle. It does not wait: before
-// Done is closed, it reports that the result is unknown.
+// Finish returns the same result as Transaction.Commit would. The settle callback acts as CommitHooks.Settle. Finish
+// does not block: if Done is not closed yet, it reports that the result is unknown.
 func (b *BackgroundCommit) Finish(settle func()) error {
 	s := b.s
 	b.cancel()

@@ -11,11 +11,11 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// optionalTargets is true for the queues that a transaction can commit without.
+// optionalTargets maps a target queue to true if the transaction can commit without that queue.
 //
-// A commit aborts if one of its output queues was deleted. Exclusive and auto-delete queues are the exception: they end
-// with their subscribers, and a publisher must not fail whenever a subscriber leaves. Such a queue is still required if
-// a mandatory message goes to no other kind of queue.
+// A commit aborts if one of its target queues was deleted. Exclusive and auto-delete queues are exempt, because they
+// disappear with their subscribers, and a departing subscriber must not make a publisher fail. They are still required
+// if they are the only targets of a mandatory message.
 type optionalTargets map[queue.ID]bool
 
 // add records the targets of a routed message.

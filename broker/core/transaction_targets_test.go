@@ -42,7 +42,7 @@ func TestASubscriberThatLeavesDoesNotAbortACommit(t *testing.T) {
 	for i, row := range []struct {
 		spec      core.QueueSpec
 		mandatory bool
-		stored    uint64 // in the other queue; 0: the commit aborts
+		stored    uint64 // messages expected in the other queue; 0 if the commit aborts
 	}{
 		{core.QueueSpec{Name: "out", Exclusive: true}, false, 1},
 		{core.QueueSpec{Name: "out", AutoDelete: true}, false, 1},

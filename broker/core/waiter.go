@@ -10,22 +10,22 @@ import (
 	"github.com/warrenmq/warren/broker/quota"
 )
 
-// ErrWouldWait is the result of Route for a Publication with a Waiter that cannot be published yet.
+// ErrWouldWait is returned by Route if Publication.Waiter is set and the message cannot be published yet.
 var ErrWouldWait = errors.New("the message cannot be published yet")
 
 // Capacity says when a Publisher accepts a message without blocking.
 type Capacity interface {
 	HasCapacity(to []queue.ID, m *queue.Message) bool
-	// AwaitCapacity waits for the turn of a message of this size. If mayFail is set, it can time out like a publish.
+	// AwaitCapacity waits in line for space for a message of this size. With mayFail, it can time out like a publish.
 	AwaitCapacity(ctx context.Context, to []queue.ID, size int, mayFail bool) error
 }
 
 // Waiter lets one ordered flow of messages, such as an AMQP 1.0 link, wait for the metadata lease, an alarm, a full
-// publish buffer or a quota without blocking its connection. It has a goroutine only while it waits.
+// publish buffer or a quota without blocking its connection. It runs a goroutine only while waiting.
 //
-// After ErrWouldWait, the front end keeps the message and those behind it. When it is woken, it builds the Publication
-// again, because Route changes it, and routes the same message again. A message that Route accepts must be published
-// at once. It may exceed the publish buffer, so that buffer grows by at most one message for each Waiter.
+// After ErrWouldWait, the front end holds the message and all later ones. When woken, the front end rebuilds the
+// Publication (Route modifies it) and routes the same message again. Once Route succeeds, the message must be
+// published immediately. The publish buffer can therefore exceed its limit by at most one message per Waiter.
 type Waiter struct {
 	s     *Session
 	wake  func()
@@ -36,10 +36,10 @@ type Waiter struct {
 	latest                     *pendingWait
 	alarm                      bool      // the latest wait is for a resource alarm
 	leaseTimedOut              time.Time // when a publish last gave up waiting for the lease
-	failed                     error     // why the message that was routed last must fail
+	failed                     error     // error to report for the most recently routed message
 }
 
-// pendingWait is one goroutine that waits for a Waiter.
+// pendingWait is a background goroutine that waits on behalf of a Waiter.
 type pendingWait struct {
 	cancel context.CancelFunc
 	done   chan struct{}
@@ -215,8 +215,8 @@ func (w *Waiter) checkCapacity(to []queue.ID, p *Publication) bool {
 	return false
 }
 
-// checkQuotas lets only the background goroutine join a quota's wait queue. Otherwise a connection that is too busy to
-// route the message again would delay all publishers queued behind it, and deadlock if it is one of them.
+// checkQuotas lets only the background goroutine join a quota's wait queue. Otherwise a connection too busy to retry
+// the message would delay all publishers behind it in the queue, and would deadlock if it were also waiting there.
 func (w *Waiter) checkQuotas(queues int, p *Publication) bool {
 	if w.admission != nil {
 		return true

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// obstacle is a full publish buffer, an alarm or a missing lease, until it is closed.
+// obstacle simulates a full publish buffer, an alarm or a missing lease until the channel is closed.
 type obstacle chan struct{}
 
 func (o obstacle) gone() bool {
@@ -38,7 +38,7 @@ func (o obstacle) AwaitCapacity(ctx context.Context, _ []queue.ID, _ int, _ bool
 	return o.Await(ctx, time.Time{})
 }
 
-// HasCapacity is always false, as with other publishers that keep the buffer full.
+// HasCapacity always returns false, as if other publishers kept the buffer full.
 func (o obstacle) HasCapacity([]queue.ID, *queue.Message) bool { return false }
 
 func (o obstacle) Blocked([]queue.ID) (string, <-chan struct{}, bool) {
@@ -131,7 +131,7 @@ func TestAWaiterTimesOutWithoutTheLease(t *testing.T) {
 		l.route(core.ErrWouldWait)
 		<-l.woken
 		l.route(core.ErrNoLease)
-		l.route(core.ErrNoLease) // it was queued behind the first
+		l.route(core.ErrNoLease) // this message was queued behind the first
 		time.Sleep(time.Second)
 		l.route(core.ErrWouldWait)
 		f.session.Close()

@@ -34,8 +34,8 @@ import (
 // grow too large for clients.
 const maxDeaths = 100
 
-// maxDeathBytes bounds the size of x-death in the same way. Each entry repeats the CC keys, so with a
-// large frame_max a message could otherwise outgrow what a log can store. The default never reaches it.
+// maxDeathBytes limits the size of x-death by dropping the oldest entries. Each entry repeats the CC keys, so with a
+// large frame_max a message could grow too large for the log. With the default frame_max, the limit is never reached.
 const maxDeathBytes = 16 << 20
 
 // Letter is a dead-lettered message, rewritten for publishing to the dead-letter exchange.
@@ -78,7 +78,7 @@ func Write(s *queue.Settings, reason queue.Reason, died time.Time, m *queue.Mess
 	return l, err
 }
 
-// record returns the list of deaths with the new one first. previous is the index that its entry had before, or -1.
+// record returns the x-death entries, newest first. previous is the old index of this queue and reason's entry, or -1.
 func record(headers []wire.Entry, s *queue.Settings, reason queue.Reason, died time.Time, m *queue.Message, cc []string) (deaths []Death, previous int) {
 	var earlier []Death
 	if m.Died { // otherwise x-death came from the publisher and is ignored (compatibility row G14)
@@ -222,8 +222,8 @@ func without(headers []wire.Entry, name string) []wire.Entry {
 	return slices.DeleteFunc(headers, func(e wire.Entry) bool { return e.Key == name })
 }
 
-// Cycles reports whether the message would return to a queue that has dead-lettered it, although no client has
-// rejected it and no operator has moved it since. It is then not sent there.
+// Cycles reports whether sending the message to target would form a cycle: target already dead-lettered the message,
+// and no client has rejected it and no operator has moved it since. Such a target is skipped.
 func (l *Letter) Cycles(target string) bool {
 	if l.Deaths[0].Reason == queue.Rejected.String() {
 		return false

@@ -39,7 +39,7 @@ func TestRepeatedDeathsKeepEveryHeader(t *testing.T) {
 	}
 }
 
-// The routing-keys of a death are the routing key and all CC keys, which is one more than an array may hold.
+// An x-death entry lists the routing key and all CC keys, so a full CC header exceeds the array size limit by one.
 func TestFullCCHeaderSurvivesDeadLettering(t *testing.T) {
 	cc := slices.Repeat([]any{"k"}, wire.ArrayEntriesMax)
 	m := queue.Message{TTL: queue.NoTTL, Properties: encodeProperties(t, wire.Properties{Headers: wire.Table{"CC": cc}})}

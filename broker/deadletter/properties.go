@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// waited marks a delay as elapsed the way RabbitMQ's plugin does: it replaces x-delay with the negated value as an
-// int32, and sorts the headers by name. A value that the plugin would overflow is written as an int64.
+// waited marks a delay as elapsed, as RabbitMQ's plugin does: it negates x-delay, stores it as an int32, and sorts
+// the headers by name. Unlike the plugin, it uses an int64 if the value would overflow.
 func waited(headers []wire.Entry, ms int64) []wire.Entry {
 	value := binary.BigEndian.AppendUint32([]byte{'I'}, uint32(int32(-ms)))
 	if int64(int32(-ms)) != -ms {
@@ -21,7 +21,7 @@ func waited(headers []wire.Entry, ms int64) []wire.Entry {
 	return headers
 }
 
-// withoutModifiedDelay removes the x-delay of a modified outcome, which would hide the header that waited sets.
+// withoutModifiedDelay removes an x-delay set by a "modified" outcome, which would override the negated x-delay header.
 func withoutModifiedDelay(e queue.Extensions) queue.Extensions {
 	var kept queue.Annotations
 	for name, value := range e.Annotations().All() {

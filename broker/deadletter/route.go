@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// route builds the outgoing message and returns its destinations: the queues that get it now, and the hidden queues in
-// which it first waits for delay.
+// route builds the outgoing message and returns its destinations: the queues that receive it immediately, and the
+// hidden queues of delayed exchanges, which hold it until the delay elapses.
 func (r *Router) route(j *job) (m *queue.Message, now, later []queue.ID, delay time.Duration, err error) {
 	if j.dead.To != nil && (*j.dead.To != leader.Destination{} || j.settings.Delays == "") {
 		return r.routeMoved(j)
@@ -47,12 +47,12 @@ func (r *Router) route(j *job) (m *queue.Message, now, later []queue.ID, delay t
 	return m, now, routed.Delayed, routed.Delay, nil
 }
 
-// ledgerWarns reports whether a dead letter without a target is dropped and counted, which logs a warning of its own.
+// ledgerWarns reports whether an unroutable dead letter is counted as dropped, which already logs a warning.
 func (r *Router) ledgerWarns(s *queue.Settings) bool {
 	return !s.DeadLettersWait && (r.cfg.Level == nil || r.cfg.Level() >= level.Fourth)
 }
 
-// readable rejects a message that an older release could not decode, and would drop on its next dead-lettering.
+// readable returns an error if an older release could not decode m, and so would drop it when dead-lettering it again.
 func (r *Router) readable(m *queue.Message) error {
 	view, err := message.Parse(m.Properties)
 	if err != nil || r.cfg.Level == nil || !view.ExceedsTableEntries() {
@@ -105,11 +105,11 @@ func (r *Router) routeDelayed(j *job) (m *queue.Message, now, later []queue.ID, 
 	return &next, routed.Queues, routed.Delayed, routed.Delay, nil
 }
 
-// firstArrival makes queues check a message against their deduplication windows, although it comes from another queue.
+// firstArrival forces a deduplication check on a message even though the message comes from another queue.
 var firstArrival = queue.NewDuplicateCheck()
 
-// duplicateCheck returns the check for a message that leaves a delayed exchange. It is nil if the message was
-// dead-lettered or moved to that exchange, because then it is not a publisher's duplicate.
+// duplicateCheck returns the deduplication check for a message leaving a delayed exchange. It returns nil if the
+// message was dead-lettered or moved to that exchange, because only duplicates sent by publishers are dropped.
 func (r *Router) duplicateCheck(m *queue.Message, routed *routing.Result) *queue.DuplicateCheck {
 	if m.Died || m.Hops > 0 || (r.cfg.Level != nil && r.cfg.Level() < level.Third) {
 		return nil
@@ -151,7 +151,7 @@ func (r *Router) routeMoved(j *job) (m *queue.Message, now, later []queue.ID, de
 	return &next, routed.Queues, routed.Delayed, routed.Delay, nil
 }
 
-// markMoved keeps a moved message from waiting for its due time again, and its earlier deaths from counting as a cycle.
+// markMoved ensures that a moved message is not scheduled again and that cycle detection ignores its old x-death entries.
 func (r *Router) markMoved(m *queue.Message) {
 	m.Extensions = m.Extensions.WithoutDue()
 	switch {

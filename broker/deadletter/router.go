@@ -91,7 +91,7 @@ type job struct {
 	cycles   bool // routing left out a target that would form a cycle
 }
 
-// drop ends a dead letter that has no target left. It counts as dropped unless an earlier attempt reached a queue.
+// drop completes a job with no remaining target. The message counts as dropped unless an earlier attempt reached a queue.
 func (j *job) drop(outcome queue.Counter) {
 	if len(j.dead.Safe) == 0 && j.dead.Dropped != nil {
 		j.dead.Dropped(outcome)
@@ -182,7 +182,7 @@ func (r *Router) send(j *job) {
 	if err == nil && j.dead.To == nil && len(now)+len(later) > 0 {
 		if err := r.readable(m); err != nil {
 			r.logOnce("dead-lettering of a message is postponed until all nodes are upgraded", "vhost", j.settings.VHost, "queue", j.settings.Name, "error", err.Error())
-			j.done(err) // its queue sends it again
+			j.done(err) // the source queue retries
 			return
 		}
 	}
@@ -224,7 +224,7 @@ func (r *Router) send(j *job) {
 	}
 }
 
-// ready waits until the routing table is current. A stale one could miss a target, even where it finds others.
+// ready waits until the routing table is current. A stale table could find some targets but miss others.
 func (r *Router) ready(ctx context.Context) error {
 	if r.cfg.Ready != nil {
 		select {
@@ -273,7 +273,7 @@ type outcome struct {
 	err    error    // that target's error
 }
 
-// startTimeout reports the targets that have not responded to the source queue after targetTimeout.
+// startTimeout starts a timer that, after targetTimeout, tells the source queue which targets have not responded.
 func (o *outcome) startTimeout() {
 	o.mu.Lock()
 	defer o.mu.Unlock()

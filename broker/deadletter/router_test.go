@@ -18,7 +18,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// fakeRoutes routes the exchange dlx to queues, and messages whose delay has elapsed to after.
+// fakeRoutes routes the exchange "dlx" to its queues field, and messages whose delay has elapsed to its after field.
 type fakeRoutes struct {
 	queues, after []queue.ID
 	byDefault     []queue.ID // destinations of the default exchange
@@ -385,8 +385,8 @@ func TestDeadLettersFromOneQueueStayInOrder(t *testing.T) {
 	})
 }
 
-// Unresponsive targets are reported after a while, and again when one of them responds. They delay neither other
-// targets nor later dead letters.
+// Unresponsive targets are reported to the source queue after a timeout, and again when one responds. They delay
+// neither other targets nor later dead letters.
 func TestUnresponsiveTargetsDoNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &fakePublisher{awake: make(chan struct{})}

@@ -20,10 +20,10 @@ type Client struct {
 	client  *core.Client
 	session *core.Session
 	outcome chan error     // result of the publish in flight
-	unacked []core.Fetched // by tag minus 1, without their messages
+	unacked []core.Fetched // indexed by tag-1; message contents are not kept
 }
 
-// Closed is a refusal, as an AMQP 0-9-1 client would have received it.
+// Closed is the error for a rejected request, with the reply code and text that an AMQP 0-9-1 client would receive.
 type Closed struct {
 	Code uint16
 	Text string // "NOT_FOUND - no queue 'q' in vhost '/'"
@@ -46,7 +46,7 @@ type Message struct {
 	Remaining   uint32 // ready messages left
 }
 
-// explain turns an error of the core into a *Closed, unless the caller's context has ended.
+// explain converts an error from package core to a *Closed, unless the caller's context is done.
 func (c *Client) explain(err error) error {
 	if c.ctx.Err() != nil {
 		cause := context.Cause(c.ctx)
@@ -66,8 +66,8 @@ func (c *Client) explain(err error) error {
 	return &Closed{e.Code, e.ReplyText()}
 }
 
-// Close requeues the unacknowledged messages, and waits until that is committed. They were only inspected, so that
-// does not count toward their delivery limit.
+// Close requeues the unacknowledged messages and waits for the requeue to commit. The messages were only inspected,
+// so the requeue does not count toward their delivery limit.
 func (c *Client) Close() {
 	defer c.cancel(nil)
 	defer c.client.Close()

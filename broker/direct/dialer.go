@@ -21,8 +21,8 @@ type Door = Dialer
 // New returns a Dialer for a broker.
 func New(broker *core.Broker) *Dialer { return &Dialer{broker} }
 
-// Open connects an identity to a virtual host. from says where the request came from, for logs. The client's
-// operations end with ctx.
+// Open connects to a virtual host as the given identity. The "from" argument names the request's origin in logs.
+// Canceling ctx cancels the client's operations.
 func (d *Dialer) Open(ctx context.Context, id *auth.Identity, from, vhost string) (*Client, error) {
 	c := &Client{outcome: make(chan error, 1)}
 	c.client = d.broker.NewClient(conn{c}, core.Info{

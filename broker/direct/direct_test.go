@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// rig is a dialer to a broker with the queue q.
+// rig holds a Dialer for a test broker that has a queue named "q".
 type rig struct {
 	*coretest.Broker
 	dialer *Dialer

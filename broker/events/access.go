@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// UserStored records that a user was created, or has replaced old.
+// UserStored records that user u was created or updated. For an update, old is the previous version.
 func (r *Recorder) UserStored(old auth.User, existed bool, u auth.User) {
 	switch {
 	case !existed:

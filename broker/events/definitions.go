@@ -17,8 +17,8 @@ type Cluster interface {
 	Place(q *topology.Queue) (leader string, members []string)
 }
 
-// Command prepares the events of a command that Changes cannot derive from its result. It must be called before
-// the command is applied to t. The returned function records them, and is called only if the command succeeds.
+// Command prepares the events that Changes cannot derive from a command's result. Call it before applying the
+// command to t. If the command succeeds, call the returned function to record the events.
 func (r *Recorder) Command(t *topology.Topology, c topology.Command) (applied func()) {
 	switch c := c.(type) {
 	case topology.SetPolicy:
@@ -82,7 +82,7 @@ func (r *Recorder) policyCleared(vhost, name string, operator bool) {
 	r.add(key, Fields{"vhost": vhost, "name": name})
 }
 
-// queuePolicies notes the policies of a virtual host's queues. The returned function records which have changed since.
+// queuePolicies snapshots the policies of a vhost's queues. The returned function records events for any changes.
 func (r *Recorder) queuePolicies(t *topology.Topology, vhost string) (compare func()) {
 	queues := t.Queues(vhost)
 	before := make([][2]*policy.Policy, len(queues))

@@ -44,7 +44,7 @@ func WithActor(ctx context.Context, user string) context.Context {
 	return context.WithValue(ctx, actorKey{}, user)
 }
 
-// Actor returns the user of WithActor, or "".
+// Actor returns the user that WithActor stored in ctx, or "".
 func Actor(ctx context.Context) string {
 	user, _ := ctx.Value(actorKey{}).(string)
 	return user

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// PID returns the value that stands in for the Erlang process ID of a connection or a channel, or "" for "".
+// PID returns a stand-in for the Erlang process ID of a connection or channel. It returns "" if id is empty.
 func PID(id string) string {
 	if id == "" {
 		return ""
@@ -73,8 +73,8 @@ func redact(key string, v any) any {
 	return v
 }
 
-// redactURI keeps the scheme, host and path. It hides everything if an unescaped character in a password could have
-// moved a part of the credentials there.
+// redactURI keeps only the scheme, host and path. It hides the whole URI if an unescaped character in the password
+// could have caused part of the credentials to be parsed as the host or path.
 func redactURI(text string) string {
 	u, err := url.Parse(text)
 	if err != nil || !strings.Contains(text, "://") || u.Opaque != "" || strings.Contains(u.EscapedPath()+u.RawQuery+u.Fragment, "@") {

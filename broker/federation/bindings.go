@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// boundFrom is the binding argument that lists the links that have copied a binding, the latest first.
+// boundFrom is the binding argument that records which links propagated a binding, most recent first.
 const boundFrom = "x-bound-from"
 
 // upstreamBinding is the copy of one or more local bindings with the same key and arguments.
@@ -28,12 +28,12 @@ type bindingCopier struct {
 	cluster, vhost, exchange       string // downstream names; exchange is in the form that x-bound-from uses
 	upstreamCluster, upstreamVHost string
 
-	local  map[*topology.Binding]*upstreamBinding // nil for a binding that must not travel further
+	local  map[*topology.Binding]*upstreamBinding // nil for a binding that must not be propagated
 	copies map[string]*upstreamBinding
 }
 
-// bindingChanges lists additions in the order in which the local bindings were made. They must be applied before the
-// removals, so that a client that replaces one binding with another misses no message.
+// bindingChanges lists bindings to add, in their local creation order, and bindings to remove. Additions must be
+// applied first, so that a client replacing one binding with another misses no messages.
 type bindingChanges struct{ add, remove []*upstreamBinding }
 
 // update takes all current bindings of the local exchange, and returns the changes for the upstream.

@@ -14,7 +14,7 @@ import (
 
 const cleanupTimeout = 10 * time.Second
 
-// leftovers is the link's worker.Spec.Leftovers.
+// leftovers returns the link's worker.Spec.Leftovers value.
 func leftovers(l *Link, cluster string) string {
 	if l.Type != ExchangeLink || l.Upstream.KeepsResources || len(l.Upstream.URIs) == 0 {
 		return ""
@@ -24,8 +24,8 @@ func leftovers(l *Link, cluster string) string {
 		upstreamQueueName(l, uri.VHost(), cluster), uri)
 }
 
-// cleanUp deletes the link's objects on the upstream after the link was removed, unless another link uses them.
-// If it cannot finish, the supervisor warns of the leftovers.
+// cleanUp deletes a removed link's objects from the upstream, unless another link uses them.
+// If the cleanup fails, the supervisor logs a warning about the objects left behind.
 func (x *exchangeLink) cleanUp(ctx context.Context) {
 	if x.link.Upstream.KeepsResources {
 		return

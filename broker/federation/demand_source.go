@@ -13,20 +13,20 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// minConsumeTime is how long a consumer that has received nothing is kept. Local traffic can change the demand with
-// every message, and each consume and cancel is work for the upstream.
+// minConsumeTime is the minimum lifetime of a consumer that has received no messages. Local traffic can toggle demand
+// with every message, and each basic.consume and basic.cancel puts load on the upstream.
 const minConsumeTime = 250 * time.Millisecond
 
-// demandSource is a forward.Source that consumes only while there is demand. All its consumers share one channel, so
-// the end of demand requeues nothing. A requeue would count against the delivery limit of a quorum queue.
+// demandSource is a forward.Source that consumes only while there is demand. Its consumers share one channel, so
+// nothing is requeued when demand stops. A requeue would count against the delivery limit of a quorum queue.
 type demandSource struct {
 	ch      *amqpclient.Channel
 	request wire.BasicConsume
 
 	stop      context.CancelFunc
-	stopped   chan struct{}             // closed when follow has returned
-	err       error                     // follow's result
-	consumers chan *amqpclient.Consumer // from follow to Receive
+	stopped   chan struct{}             // closed when s.follow returns
+	err       error                     // result of s.follow
+	consumers chan *amqpclient.Consumer // passes new consumers from s.follow to s.Receive
 	current   *amqpclient.Consumer      // used only by Receive
 
 	// outstanding counts the unacknowledged deliveries, plus 1 while a consumer may deliver more.
@@ -59,7 +59,7 @@ func openDemandSource(ctx context.Context, conn *amqpclient.Conn, request wire.B
 	return s, nil
 }
 
-// follow starts and cancels consumers until following ends. It returns io.EOF after an orderly end.
+// follow starts and cancels consumers until the "following" context is done. It returns io.EOF after a clean stop.
 func (s *demandSource) follow(ctx, following context.Context, await awaitDemand) error {
 	for {
 		await(following, true)
@@ -81,7 +81,7 @@ func (s *demandSource) follow(ctx, following context.Context, await awaitDemand)
 		if err := consumer.Cancel(); err != nil {
 			return err
 		}
-		// The prefetch count applies to each consumer, so the next one must wait, or the link could hold any number of messages.
+		// Prefetch is per consumer, so wait before starting the next consumer. Otherwise unacked messages are unbounded.
 		select {
 		case <-s.idle:
 		case <-following.Done():

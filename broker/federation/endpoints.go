@@ -13,8 +13,8 @@ import (
 	"github.com/warrenmq/warren/broker/worker"
 )
 
-// A link that stops forwards its last messages and then closes up to two connections, within the 2 s that the
-// supervisor allows.
+// The supervisor gives a stopping link 2 s. In that time, the link must forward its last messages and close up to
+// two connections.
 const (
 	stopTimeout  = time.Second
 	closeTimeout = 400 * time.Millisecond
@@ -34,7 +34,7 @@ type endpoints struct {
 
 	mu      sync.Mutex
 	stats   forward.Stats
-	earlier uint64 // messages that completed calls of forward.Run have moved
+	earlier uint64 // messages moved by previous calls to forward.Run
 	warning string
 }
 

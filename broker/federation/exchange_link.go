@@ -38,7 +38,7 @@ type exchangeLink struct {
 	queue     string
 	suffix    string
 	bindings  bindingCopier
-	unchecked []*upstreamBinding // the rest of the current round of checks
+	unchecked []*upstreamBinding // bindings still to check in this round
 }
 
 func (p *Provider) runExchangeLink(ctx context.Context, l *Link, h *worker.Handle) error {
@@ -66,7 +66,7 @@ func (p *Provider) runExchangeLink(ctx context.Context, l *Link, h *worker.Handl
 	return err
 }
 
-// upstreamQueueName is the name that RabbitMQ uses, so that a downstream that moves to Warren finds its queue.
+// upstreamQueueName returns the same name as RabbitMQ, so that a downstream migrated to Warren reuses its queue.
 func upstreamQueueName(l *Link, upstreamVHost, cluster string) string {
 	name := "federation: " + l.Upstream.Exchange + " -> " + cluster
 	switch {
@@ -80,7 +80,7 @@ func upstreamQueueName(l *Link, upstreamVHost, cluster string) string {
 
 func (x *exchangeLink) internal(suffix string) string { return x.queue + " " + suffix }
 
-// checkIdentity refuses an upstream that cycle detection cannot tell from the downstream.
+// checkIdentity returns an error if cycle detection could not distinguish the upstream from the downstream.
 func (x *exchangeLink) checkIdentity(ctx context.Context) error {
 	if x.upstreamCluster != x.localCluster || x.upstreamVHost != x.link.VHost {
 		return nil
@@ -120,8 +120,8 @@ func (x *exchangeLink) upstreamIsThisCluster(ctx context.Context) (bool, error) 
 	return same, x.call(ctx, &wire.QueueDelete{Queue: probe})
 }
 
-// setUp declares the link's objects on the upstream. If it stops at any point, an internal exchange that was complete
-// before is still complete, or has been replaced by a complete one.
+// setUp declares the link's objects on the upstream. It is safe to interrupt: a fully bound internal exchange is
+// kept until its replacement is fully bound.
 func (x *exchangeLink) setUp(ctx context.Context) error {
 	if err := x.declareQueue(ctx); err != nil {
 		return err
@@ -154,8 +154,8 @@ func otherSuffix(suffix string) string {
 	return "A"
 }
 
-// previousSuffix returns the suffix of the internal exchange that must be kept while the new one is built. If the
-// checkpoint's exchange is missing, the other one may be complete: a RabbitMQ downstream may have left it.
+// previousSuffix returns the suffix of the internal exchange to keep while the new one is built. If the checkpointed
+// exchange is missing, a RabbitMQ downstream may have left a fully bound exchange with the other suffix.
 func (x *exchangeLink) previousSuffix(ctx context.Context) (string, error) {
 	suffix := "B"
 	if string(x.handle.Checkpoint()) == "A" {
@@ -182,7 +182,7 @@ func (x *exchangeLink) keepOnly(ctx context.Context, suffix string) error {
 	return nil
 }
 
-// declareQueue keeps an existing queue that has other arguments, because replacing it would lose its messages.
+// declareQueue keeps an existing queue even if its arguments differ, because replacing it would lose its messages.
 func (x *exchangeLink) declareQueue(ctx context.Context) error {
 	u := &x.link.Upstream
 	arguments := wire.Table{internalPurpose: "federation", "x-queue-type": u.QueueType}
@@ -203,8 +203,8 @@ func (x *exchangeLink) declareQueue(ctx context.Context) error {
 	return nil
 }
 
-// declareInternalExchange falls back to a fanout exchange if the upstream lacks the type for federation. The link then
-// receives the messages that have reached the hop limit too, and drops them itself.
+// declareInternalExchange falls back to a fanout exchange if the upstream lacks the federation exchange type. The
+// link then also receives messages that have reached the hop limit, and drops them itself.
 func (x *exchangeLink) declareInternalExchange(ctx context.Context) error {
 	declare := &wire.ExchangeDeclare{
 		Exchange: x.internal(x.suffix), Type: topology.FederationUpstream, Durable: true, AutoDelete: true, Internal: true,
@@ -231,7 +231,7 @@ func (x *exchangeLink) declareInternalExchange(ctx context.Context) error {
 	return nil
 }
 
-// declareUpstreamExchange declares a missing upstream exchange like the local one.
+// declareUpstreamExchange creates the upstream exchange, if it is missing, with the local exchange's settings.
 func (x *exchangeLink) declareUpstreamExchange(ctx context.Context) error {
 	name := x.link.Upstream.Exchange
 	err := x.call(ctx, &wire.ExchangeDeclare{Exchange: name, Passive: true})
@@ -258,9 +258,9 @@ func (x *exchangeLink) bindQueue(ctx context.Context) error {
 	return nil
 }
 
-// run forwards messages and follows the local bindings until either fails or ctx ends.
+// run forwards messages and propagates local binding changes until either task fails or ctx ends.
 func (x *exchangeLink) run(ctx context.Context, changed <-chan struct{}) error {
-	// Deliveries that wait for a slow destination stop their connection, and must not delay bindings.
+	// A slow destination blocks the consuming connection, which must not delay binding updates.
 	consuming := x.upstream
 	if !x.link.Upstream.SingleConnection {
 		var err error
@@ -316,8 +316,8 @@ func (x *exchangeLink) copyBindings(ctx context.Context) error {
 	return x.send(ctx, x.bindings.update(current))
 }
 
-// repairBindings repeats the next batch of bindings, which changes nothing if they exist. It fails if an exchange is
-// missing, and the next attempt then sets everything up again.
+// repairBindings redeclares the next batch of bindings, a no-op for those that exist. It fails if an exchange is
+// missing, and the link's next attempt then repeats the setup.
 func (x *exchangeLink) repairBindings(ctx context.Context) error {
 	if err := x.bindQueue(ctx); err != nil {
 		return err
@@ -331,8 +331,8 @@ func (x *exchangeLink) repairBindings(ctx context.Context) error {
 	return x.send(ctx, bindingChanges{add: slices.DeleteFunc(batch, func(b *upstreamBinding) bool { return b.users == 0 })})
 }
 
-// send applies changes on the upstream. Only the last request of a batch asks for a reply: a refusal of any other
-// closes the channel, which fails the last one too.
+// send applies binding changes on the upstream. Only the last request in a batch waits for a reply. If an earlier
+// request is rejected, the channel closes and the last request fails too.
 func (x *exchangeLink) send(ctx context.Context, changes bindingChanges) error {
 	source, destination := x.link.Upstream.Exchange, x.internal(x.suffix)
 	all := slices.Concat(changes.add, changes.remove)

@@ -42,7 +42,7 @@ func withExchangeLink(t *testing.T, test func(*testing.T, *exchangeFixture)) {
 	})
 }
 
-// start makes one attempt, and returns when the link is idle or has failed.
+// start runs the link once, without retries, and returns when it is idle or has failed.
 func (f *exchangeFixture) start() {
 	ctx, cancel := context.WithCancelCause(f.t.Context())
 	f.cancel, f.ended, f.handle = cancel, make(chan error, 1), worker.NewTestHandle(f.checkpoint)
@@ -59,7 +59,7 @@ func (f *exchangeFixture) stop(cause error) error {
 	return err
 }
 
-// change applies commands to the downstream, and returns when the link has followed.
+// change applies commands to the downstream and waits for the link to propagate them.
 func (f *exchangeFixture) change(commands ...topology.Command) {
 	for _, c := range commands {
 		f.down.view(func(*topology.Topology) { f.provider.Apply(f.down.must(c)) })
@@ -138,7 +138,8 @@ func TestACopiedBindingCountsItsHops(t *testing.T) {
 	}
 }
 
-// Attempts fail at every request in turn, twice in a row, with and without the checkpoint of the first success.
+// For each request in the setup, two consecutive attempts fail at that request. This runs with and without the
+// checkpoint from the first successful setup.
 func TestAnInterruptedSetupNeverUnbindsTheQueue(t *testing.T) {
 	for _, keepCheckpoint := range []bool{true, false} {
 		for failAt, finished := 1, false; !finished; failAt++ {
@@ -195,8 +196,8 @@ func TestOnlyRemovingTheFederationDeletesTheUpstreamQueue(t *testing.T) {
 	const plain = `{"uri":"amqp://up"}`
 	for _, test := range []struct {
 		cause          error
-		before, after  string // the upstream u; "": removed
-		successor      string // another upstream that replaces it
+		before, after  string // definition of upstream "u"; "" if removed
+		successor      string // another upstream that replaces "u"
 		queue, binding bool   // whether each is expected to remain
 	}{
 		{cause: worker.ErrDeleted, before: plain},

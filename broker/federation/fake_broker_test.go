@@ -18,7 +18,7 @@ type fakeBroker struct {
 
 	mu sync.Mutex
 	definitions
-	// intercept sees each request before it is applied. Its error is the refusal, and io.EOF drops the connection.
+	// intercept runs before each request is applied. An error rejects the request; io.EOF drops the connection.
 	intercept func(wire.Method) error
 }
 

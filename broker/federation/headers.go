@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// rewrite addresses a message to the local exchange and records the hop. It skips a message that has reached the hop
-// limit or has been here before.
+// rewrite addresses a message to the local exchange and records the hop. It skips messages that have reached the hop
+// limit or already passed through this downstream.
 func (x *exchangeLink) rewrite(m *forward.Message) error {
 	p, err := x.splitProperties(m)
 	if err != nil {
@@ -29,7 +29,7 @@ func (x *exchangeLink) rewrite(m *forward.Message) error {
 	return err
 }
 
-// splitProperties takes a message's properties apart, without the user-id unless the upstream is trusted.
+// splitProperties splits a message's properties into fields. It drops user-id unless the upstream is trusted.
 func (e *endpoints) splitProperties(m *forward.Message) (wire.PropertyPieces, error) {
 	p, err := wire.SplitProperties(m.Properties)
 	if err != nil || e.link.Upstream.TrustUserID {

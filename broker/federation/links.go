@@ -66,8 +66,8 @@ func (l *Link) spec() worker.Spec {
 	}
 }
 
-// Links lists the links that the definitions ask for, in no particular order. It looks at the exchanges and queues of
-// a vhost only if the vhost has an upstream and a policy that chooses it.
+// Links lists the links that the definitions require, in no particular order. It scans a vhost's exchanges and queues
+// only if the vhost has a policy that selects one of its upstreams.
 func Links(t *topology.Topology) (links []*Link) {
 	for vhost, upstreams := range upstreamsByVHost(t) {
 		chosen := make(map[*policy.Policy][]parsedUpstream)
@@ -113,7 +113,7 @@ func queueFederates(q *topology.Queue) bool {
 	return !internal && !q.Exclusive && !q.Stream() && !q.Hidden()
 }
 
-// appendLinks appends a copy of base for each upstream. If a set repeats a source, its first member counts.
+// appendLinks appends a copy of base for each upstream. If an upstream set lists a source twice, the first entry wins.
 func appendLinks(links []*Link, base Link, upstreams []parsedUpstream) []*Link {
 	first := len(links)
 	for _, u := range upstreams {
@@ -132,7 +132,7 @@ type parsedUpstream struct {
 	err error
 }
 
-// upstreamsByVHost parses all upstreams. Those of a vhost are sorted by name.
+// upstreamsByVHost parses all upstreams and returns them grouped by vhost and sorted by name.
 func upstreamsByVHost(t *topology.Topology) map[string][]parsedUpstream {
 	all := make(map[string][]parsedUpstream)
 	for _, p := range t.Parameters() {
@@ -148,8 +148,8 @@ func upstreamsByVHost(t *topology.Topology) map[string][]parsedUpstream {
 	return all
 }
 
-// choose returns the upstreams that a policy chooses among those of its vhost. A malformed policy or set chooses all of
-// them with an error, so that the problem shows as failed links.
+// choose returns the vhost's upstreams that policy p selects. If the policy or upstream set is malformed, it returns
+// every upstream with an error attached, so that operators see the problem as failed links.
 func choose(t *topology.Topology, vhost string, p *policy.Policy, upstreams []parsedUpstream) (chosen []parsedUpstream) {
 	c, err := parseChoice(p.Definition)
 	if err != nil {

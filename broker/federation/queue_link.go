@@ -17,7 +17,7 @@ import (
 // demandRetryDelay is the pause after the local queue's leader could not be reached.
 const demandRetryDelay = time.Second
 
-// queueLink moves messages from an upstream queue to the local queue while that has demand.
+// queueLink moves messages from an upstream queue to the local queue while the local queue has demand.
 type queueLink struct {
 	*endpoints
 	cfg *Config
@@ -57,7 +57,7 @@ func (q *queueLink) local() (definition topology.Queue, err error) {
 	return definition, err
 }
 
-// prepareUpstream declares the upstream queue like the local one, unless it exists.
+// prepareUpstream creates the upstream queue, if it is missing, with the local queue's settings.
 func (q *queueLink) prepareUpstream(ctx context.Context) error {
 	if capabilities, _ := q.upstream.ServerProperties()["capabilities"].(wire.Table); capabilities["consumer_priorities"] != true {
 		return fmt.Errorf("the upstream %v does not support consumer priorities, which queue federation needs", q.uri)

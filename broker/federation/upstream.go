@@ -27,7 +27,7 @@ const (
 	// minReconnectDelay replaces RabbitMQ's delay of 0, which retries without a pause.
 	minReconnectDelay = time.Second
 	maxNameBytes      = 255
-	// notSet marks an absent duration, because a message TTL of 0 has a meaning.
+	// notSet marks an absent duration, because 0 is a valid message TTL.
 	notSet = -1
 )
 
@@ -48,8 +48,8 @@ type Upstream struct {
 	ExpiresMs        int64 // or notSet
 	MessageTTLMs     int64 // or notSet
 	QueueType        string
-	KeepsResources   bool // resource-cleanup-mode is never
-	SingleConnection bool // channel-use-mode is single
+	KeepsResources   bool // resource-cleanup-mode is "never"
+	SingleConnection bool // channel-use-mode is "single"
 
 	// For queue links.
 	Queue       string // in a Link, it defaults to the name of the local queue
@@ -95,7 +95,7 @@ func parseURIs(value any) (uris []amqpclient.URI, err error) {
 	return uris, nil
 }
 
-// apply sets the keys that upstreams and the members of sets share. It skips null values and the key except.
+// apply sets the keys common to upstreams and upstream set members. It skips null values and the key named by except.
 func (u *Upstream) apply(keys map[string]any, except string) error {
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		if key == except || keys[key] == nil {

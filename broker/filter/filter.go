@@ -43,7 +43,7 @@ type Filter struct {
 	fields *selector.Fields
 	names  []source // by field
 
-	headers  map[string]int // the index in encoded of each header that is needed
+	headers  map[string]int // maps each needed header to its index in Filter.encoded
 	encoded  [][]byte       // the values of those headers in the current message; nil if absent
 	needed   wire.PropertyFlags
 	property [16][]byte // the needed properties of the current message, by slot; nil if absent
@@ -142,7 +142,7 @@ func (f *Filter) matchProperties(m *queue.Message) (ok bool, work int) {
 	return ok, work
 }
 
-// locate finds the encoded values that the filter needs, and returns how many header bytes it passed.
+// locate finds the encoded values that the filter needs, and returns the number of header bytes scanned.
 func (f *Filter) locate(properties []byte) (work int) {
 	left := f.needed
 	for flag, value := range wire.PropertyValues(properties) {
@@ -157,7 +157,7 @@ func (f *Filter) locate(properties []byte) (work int) {
 	missing := len(f.encoded)
 	for key, value := range wire.Entries(f.property[slot(wire.HasHeaders)]) {
 		work += len(key) + len(value)
-		if i, ok := f.headers[string(key)]; ok && f.encoded[i] == nil { // the first of duplicate keys counts
+		if i, ok := f.headers[string(key)]; ok && f.encoded[i] == nil { // if a key is repeated, the first value wins
 			f.encoded[i] = value
 			missing--
 			if missing == 0 {

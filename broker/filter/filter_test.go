@@ -125,7 +125,7 @@ func TestWorkGrowsWithTheBytesThatAreRead(t *testing.T) {
 	}
 }
 
-// FuzzMatch checks that any bytes can be matched, and that one message leaves nothing behind for the next.
+// FuzzMatch checks that Match handles arbitrary bytes and that no state leaks from one message to the next.
 func FuzzMatch(f *testing.F) {
 	encoded := message(f, complete).Properties
 	for _, cut := range []int{0, 1, 2, 10, 40, len(encoded) - 12, len(encoded)} {

@@ -21,7 +21,7 @@ type sections struct {
 	stored *queue.Message
 
 	properties  [13]wire10.Raw // in the order of sql.PropertyNames
-	needed      map[string]int // the index in application of each application property that is needed
+	needed      map[string]int // maps each needed application property to its index in s.application
 	application []wire10.Raw
 }
 
@@ -41,7 +41,7 @@ func (s *sections) load(m *queue.Message, encoded format10.Sections) {
 			break
 		}
 		name, _ := key.Text()
-		if i, ok := s.needed[string(name)]; ok && s.application[i] == nil { // the first of duplicate keys counts
+		if i, ok := s.needed[string(name)]; ok && s.application[i] == nil { // if a key is repeated, the first value wins
 			s.application[i] = value
 			missing--
 		}
@@ -97,8 +97,8 @@ func findProperty(properties []byte, wanted wire.PropertyFlags) []byte {
 	return nil
 }
 
-// qpidHeaders reads the JMS headers as Qpid JMS presents them to an application. Those without a reader are refused,
-// because the broker does not know the value that the application would see.
+// qpidHeaders holds readers that return JMS headers as Qpid JMS presents them to an application. Headers without a
+// reader are rejected, because the broker does not know the value that the application would see.
 var qpidHeaders = map[string]reader{
 	"JMSDeliveryMode":  readHeader("JMSDeliveryMode"),
 	"JMSPriority":      readHeader("JMSPriority"),

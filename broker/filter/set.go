@@ -16,8 +16,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// Set holds the filters of an AMQP 1.0 consumer. It selects the messages that match all of them. The filters see a
-// message of another protocol as that consumer would receive it.
+// Set holds the filters of an AMQP 1.0 consumer. A message is selected if it matches every filter. Messages
+// published with other protocols are matched in their converted AMQP 1.0 form.
 type Set struct {
 	Selector string `json:"selector,omitempty"` // JMS, with the header names of Qpid JMS
 	SQL      string `json:"sql,omitempty"`
@@ -55,7 +55,7 @@ func ParseSet(text string) (s Set, err error) {
 	return s, err
 }
 
-// Check reports why the set cannot be applied, if it cannot.
+// Check returns an error if the set cannot be applied.
 func (s *Set) Check() error {
 	_, err := s.compile(nil)
 	return err

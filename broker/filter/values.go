@@ -49,7 +49,7 @@ var jmsProperties = map[string]*property{
 	"JMSTimestamp":     {wire.HasTimestamp, setJMSTimestamp},
 }
 
-// propertyNamed returns the property that a name can refer to, or nil. only is true if the name cannot be a header.
+// propertyNamed returns the property that a name can refer to, or nil. The bool is true if the name cannot be a header.
 func propertyNamed(name jms.Name) (p *property, only bool) {
 	if name.Quoted {
 		return nil, false

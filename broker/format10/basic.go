@@ -68,7 +68,7 @@ func appendLong(b []byte, n int64) []byte {
 	return binary.BigEndian.AppendUint64(append(b, 'l'), uint64(n))
 }
 
-// closeLength writes the size of b[start:] into the four bytes before it.
+// closeLength fills in the 4-byte length prefix that precedes b[start:].
 func closeLength(b []byte, start int) []byte {
 	binary.BigEndian.PutUint32(b[start-4:], uint32(len(b)-start))
 	return b

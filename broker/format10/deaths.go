@@ -98,7 +98,7 @@ func validText(value []byte) string {
 	return strings.ToValidUTF8(text, "\uFFFD")
 }
 
-// eightBytes returns a long or a timestamp, and 0 for a shorter value.
+// eightBytes decodes a long or timestamp field value. It returns 0 if the value is too short.
 func eightBytes(value []byte) int64 {
 	if len(value) != 9 {
 		return 0

@@ -12,8 +12,8 @@ import (
 // publish the messages of both protocols on one channel, which keeps their order and their routing keys.
 const EnvelopeHeader = "x-warren-amqp10-envelope"
 
-// OpenEnvelope turns an envelope into the message that it contains. The envelope's properties become the stored
-// Properties. The broker checks the user ID there, so the message must not name another user.
+// OpenEnvelope unwraps an envelope in place. The envelope's properties become the stored Properties. The broker
+// validates only the envelope's user ID, so the wrapped message must not name a different user.
 func OpenEnvelope(m *queue.Message) error {
 	var content queue.Message
 	if err := new(Incoming).Read(m.Body, &content); err != nil {

@@ -81,7 +81,7 @@ func (in *Incoming) writeProperties(header []byte, annotations wire10.Raw, field
 		if err != nil {
 			return err
 		}
-		if h.Durable { // as in RabbitMQ, any other message has no delivery mode
+		if h.Durable { // as in RabbitMQ, a non-durable message has no delivery mode
 			flags, b = flags|wire.HasDeliveryMode, append(b, persistent)
 		}
 		if h.Priority.Set {
@@ -108,8 +108,8 @@ func (in *Incoming) writeProperties(header []byte, annotations wire10.Raw, field
 // persistent is the 0-9-1 delivery mode of a durable message.
 const persistent = 2
 
-// appendBrokerHeaders appends a table entry for each annotation that routing or an interceptor reads. Of duplicate
-// annotations, the first counts.
+// appendBrokerHeaders appends a table entry for each annotation that routing or an interceptor reads. If an
+// annotation is repeated, the first value wins.
 func appendBrokerHeaders(b []byte, annotations wire10.Raw) (_ []byte, err error) {
 	var hasCC, hasNode, hasTime bool
 	for it := annotations.Map(); ; {

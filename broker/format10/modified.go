@@ -25,8 +25,8 @@ func modifications(e queue.Extensions) wire10.Raw {
 	return wire10.EndMap(out, mark, pairs)
 }
 
-// isMaintainedByBroker reports whether an annotation holds the routing keys or the message's history. A consumer
-// that sends back the annotations it received would otherwise freeze their values.
+// isMaintainedByBroker reports whether an annotation holds routing keys or message history. Consumers cannot modify
+// these, because a consumer that echoes the annotations it received would freeze their values.
 func isMaintainedByBroker(name []byte) bool {
 	switch string(name) {
 	case annotationCC, annotationDeaths, deliveryCount, "x-acquired-count", streamOffset:
@@ -35,8 +35,8 @@ func isMaintainedByBroker(name []byte) bool {
 	return bytes.HasPrefix(name, []byte("x-first-death-")) || bytes.HasPrefix(name, []byte("x-last-death-"))
 }
 
-// withModifications returns the properties of a message of another protocol with the modifications as headers, as far
-// as they fit.
+// withModifications adds the annotations from "modified" outcomes to the headers of a non-AMQP 1.0 message, up to the
+// size limit, and returns the new properties.
 func withModifications(properties []byte, modified wire10.Raw, maxBytes int) []byte {
 	if modified == nil {
 		return properties

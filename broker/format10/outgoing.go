@@ -24,7 +24,7 @@ type Delivery struct {
 }
 
 // AppendDelivery encodes a stored message of any protocol for an AMQP 1.0 consumer. The transfer's payload is head,
-// body and footer, in this order. head is dst extended, and body and footer point into m.
+// body and footer, in this order. head is the result of appending to dst; body and footer point into m.
 func AppendDelivery(dst []byte, m *queue.Message, d Delivery) (head, body, footer []byte) {
 	var s stored
 	var p basic
@@ -52,7 +52,7 @@ func AppendDelivery(dst []byte, m *queue.Message, d Delivery) (head, body, foote
 	return dst, m.Body, nil
 }
 
-// ttlOf converts an expiration. One beyond the 49 days that a 1.0 header can hold becomes that maximum.
+// ttlOf converts an expiration property to an AMQP 1.0 TTL, capped at the field's maximum of 49 days.
 func ttlOf(expiration string) wire10.Optional[uint32] {
 	ms, err := strconv.ParseInt(expiration, 10, 64)
 	if err != nil || ms < 0 {
@@ -115,7 +115,7 @@ func appendAnnotations(dst []byte, m *queue.Message, p *basic, published wire10.
 		if !ok {
 			break
 		}
-		// Dead-lettering with a routing key removes the header CC, so the stored x-cc never counts.
+		// Dead-lettering with a routing key removes the CC header, so the stored x-cc is always ignored.
 		if name, isText := key.Text(); !isText || (!seen.has(name) && string(name) != annotationCC) {
 			dst, pairs = append(append(dst, key...), value...), pairs+1
 		}
@@ -148,7 +148,7 @@ func appendHeaderAnnotations(dst, headers []byte, died bool, seen names) ([]byte
 
 // appendRoutingKeys10 converts the array CC. It keeps only strings, because brokers refuse any other value in x-cc.
 func appendRoutingKeys10(dst, array []byte) []byte {
-	items, _ := wire.SplitArray(array) // it is valid
+	items, _ := wire.SplitArray(array) // the array is known to be valid
 	dst, mark := wire10.BeginList(dst)
 	count := 0
 	for _, item := range items {

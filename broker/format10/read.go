@@ -14,8 +14,8 @@ type Sections struct {
 	ApplicationProperties []byte // a map
 }
 
-// SectionsOf returns the sections that filters read. Those of a 1.0 message point into it, and lack the annotations
-// that were added after it was published. Any other message is converted into *scratch, which can be reused.
+// SectionsOf returns the sections that filters read. For a 1.0 message, they alias m and omit annotations added after
+// the publish. Any other message is converted into the reusable buffer *scratch.
 func SectionsOf(m *queue.Message, scratch *[]byte) Sections {
 	var s stored
 	if !s.load(m.Extensions) {
@@ -52,8 +52,8 @@ func AppendCorrelationID(dst []byte, m *queue.Message) []byte {
 	return appendID(dst, s.fields().CorrelationID)
 }
 
-// Lookup decodes the annotation with the given name, or else the application property, of the 1.0 message that has
-// these extensions. It is cheap if there is neither.
+// Lookup decodes the named annotation from a 1.0 message's extensions, falling back to the application property of
+// that name. It is cheap if neither exists.
 func Lookup(e queue.Extensions, name string) (value any, ok bool) {
 	var s stored
 	if !bytes.Contains(e, []byte(name)) || !s.load(e) {
@@ -69,7 +69,7 @@ func Lookup(e queue.Extensions, name string) (value any, ok bool) {
 	return value, err == nil
 }
 
-// LookupTime is Lookup for a point in time. It returns a timestamp or a ulong as an int64.
+// LookupTime is like Lookup for time values. It converts a timestamp or a ulong to int64.
 func LookupTime(e queue.Extensions, name string) (value any, ok bool) {
 	value, ok = Lookup(e, name)
 	switch v := value.(type) {

@@ -22,7 +22,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// bodyForm says what queue.Message.Body holds. The values are stored.
+// bodyForm identifies what queue.Message.Body holds. Its numeric values are persisted.
 type bodyForm uint8
 
 const (
@@ -65,7 +65,7 @@ func (s *stored) load(e queue.Extensions) bool {
 	return ok
 }
 
-// fields returns the properties section. It was validated at publish, and an invalid one has no fields.
+// fields parses the properties section, which was validated at publish time. An invalid section yields no fields.
 func (s *stored) fields() wire10.Properties {
 	if s.properties == nil {
 		return wire10.Properties{}

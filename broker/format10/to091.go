@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// DefaultPropertyBytes is the size of the largest properties that fit into a 0-9-1 frame of the default size.
+// DefaultPropertyBytes is the maximum size of the encoded properties in a 0-9-1 frame of the default size.
 const DefaultPropertyBytes = 131_052
 
 // To091 prepares a message for a reader of 0-9-1 properties. It converts a 1.0 message, and turns the annotations of
@@ -33,8 +33,8 @@ func To091(m *queue.Message, maxPropertyBytes int) {
 	}
 }
 
-// Properties091 returns the properties that To091 would give the message. They are for reading, and may be larger
-// than a frame.
+// Properties091 returns the properties that To091 would produce. They are for inspection only, and may not fit
+// in a frame.
 func Properties091(m *queue.Message) []byte {
 	if len(m.Extensions) == 0 {
 		return m.Properties
@@ -139,7 +139,7 @@ func (p *basic) setID(flag wire.PropertyFlags, id wire10.Raw) (header []byte) {
 	}
 }
 
-// appendID appends a message ID or a correlation ID as text, or as it is if it is binary.
+// appendID appends a message ID or a correlation ID as text. A binary ID is appended unchanged.
 func appendID(dst []byte, id wire10.Raw) []byte {
 	if uuid, ok := id.UUID(); ok {
 		return appendUUID(dst, uuid)
@@ -154,13 +154,14 @@ func appendID(dst []byte, id wire10.Raw) []byte {
 	return append(dst, b...)
 }
 
-// headerTable builds a header table within the limits of 0-9-1. Of two headers with one name, it keeps the first.
+// headerTable builds a header table within the limits of 0-9-1. If a name is repeated, the first value wins.
 type headerTable struct {
-	encoded  []byte // with its length
+	encoded  []byte // includes the length prefix
 	maxBytes int
 	seen     map[string]struct{}
 	scratch  []byte
-	// simpleOnly is set when a compound value was left out. A few bytes can encode a huge array, so this bounds the work.
+	// simpleOnly skips all further compound values once one has been omitted. This bounds the work, because a few
+	// bytes can encode a huge array.
 	simpleOnly bool
 }
 

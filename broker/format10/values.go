@@ -47,7 +47,7 @@ func appendValue10(dst, value []byte) []byte {
 	case 'x':
 		return wire10.AppendBinary(dst, b[4:])
 	case 'A':
-		items, _ := wire.SplitArray(value) // it is valid
+		items, _ := wire.SplitArray(value) // the value is known to be valid
 		dst, mark := wire10.BeginList(dst)
 		for _, item := range items {
 			dst = appendValue10(dst, item)

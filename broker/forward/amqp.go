@@ -20,14 +20,14 @@ type Subscription struct {
 	Exclusive          bool
 	ServerTag          *string // if set, the server generates the consumer tag, which is stored here
 
-	// AwaitAcks makes Close wait until the queue has the acknowledgements of a canceled consumer. It needs the
-	// permission for a passive declare. RabbitMQ relays acknowledgements to a classic queue on another node
-	// asynchronously, so the end of the channel can overtake them and requeue their messages.
+	// AwaitAcks makes Close wait until a canceled consumer's acks have reached the queue. It requires permission for
+	// a passive declare. RabbitMQ relays acks to a classic queue on another node asynchronously, so the channel close
+	// can arrive first and requeue messages that were already acknowledged.
 	AwaitAcks bool
 }
 
-// FromQueue consumes on a new channel of conn. The destination must use another connection, because
-// unread deliveries would delay its confirms.
+// FromQueue consumes on a new channel of conn. The destination must use a different connection, or
+// unread deliveries would delay the destination's confirms.
 func FromQueue(conn *amqpclient.Conn, s Subscription) OpenSource {
 	return func(ctx context.Context, prefetch int, noAck bool) (Source, error) {
 		ch, err := conn.Channel(ctx)
@@ -96,8 +96,8 @@ func (s *amqpSource) Ack(tags []uint64) error {
 	return nil
 }
 
-// remove deletes the given sorted tags. It returns how many of them were the oldest deliveries, which one multiple ack
-// can cover.
+// remove deletes the given sorted tags from s.unacked. It returns how many of them formed a prefix of that list, and
+// so can be acknowledged with a single multiple ack.
 func (s *amqpSource) remove(tags []uint64) (oldest int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,7 +121,7 @@ func (s *amqpSource) Close(ctx context.Context) error {
 		// The declare takes the same path to the queue as the acknowledgements. A call that fails closes its channel.
 		err := s.ch.Do(ctx, &wire.QueueDeclare{Queue: s.subscription.Queue, Passive: true})
 		if amqpclient.HasCode(err, wire.NotFound) {
-			return nil // an auto-delete queue ends with its consumer
+			return nil // an auto-delete queue is deleted when its consumer is canceled
 		}
 		if err != nil {
 			return err
@@ -137,8 +137,8 @@ func ToConnection(conn *amqpclient.Conn) OpenDestination {
 	}
 }
 
-// ToDialed publishes on a connection of its own, which connect opens and prepares. Set queue if all messages go to
-// one queue. An unroutable message then means that the queue is gone, and fails the destination.
+// ToDialed publishes on a dedicated connection, opened and set up by the connect function. Pass a queue name if all
+// messages go to one queue. An unroutable message then means that the queue is gone, and fails the destination.
 func ToDialed(connect func(context.Context) (*amqpclient.Conn, error), queue bool) OpenDestination {
 	return func(ctx context.Context) (Destination, error) {
 		conn, err := connect(ctx)

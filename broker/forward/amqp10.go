@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// FromReceiver consumes from the AMQP 1.0 link that connect opens. Its messages have AMQP10 set.
+// FromReceiver consumes from an AMQP 1.0 link opened by the connect function. The messages have AMQP10 set.
 func FromReceiver(connect func(ctx context.Context, prefetch int, noAck bool) (*amqpclient.Receiver, error)) OpenSource {
 	return func(ctx context.Context, prefetch int, noAck bool) (Source, error) {
 		r, err := connect(ctx, prefetch, noAck)
@@ -31,7 +31,7 @@ func (s amqp10Source) Receive(ctx context.Context) ([]Message, error) {
 	}
 	messages := make([]Message, len(transfers))
 	for i, t := range transfers {
-		// A message may begin with another section, and then has no failed deliveries.
+		// The header section is optional. A message without one has no failed deliveries.
 		header, err := wire10.ParseHeader(t.Payload)
 		messages[i] = Message{Tag: uint64(t.ID), Redelivered: err == nil && header.DeliveryCount > 0, Body: t.Payload, AMQP10: true}
 	}
@@ -46,10 +46,10 @@ func (s amqp10Source) Ack(tags []uint64) error {
 	return s.Accept(ids)
 }
 
-// ToSender publishes on the AMQP 1.0 link that connect opens to address. All messages must have AMQP10 set.
+// ToSender publishes to address on an AMQP 1.0 link opened by the connect function. Messages must have AMQP10 set.
 //
 // A released message is unroutable only if the address names an exchange. For any other address it counts as
-// nacked, because brokers also release messages that they cannot take for the moment.
+// nacked, because brokers also release messages that they temporarily cannot accept.
 func ToSender(connect func(context.Context) (*amqpclient.Sender, error), address string) OpenDestination {
 	released := Nacked
 	if IsExchangeAddress(address) {

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// peer10 plays an AMQP 1.0 server, frame by frame. A failed read or write panics.
+// peer10 is a fake AMQP 1.0 server that a test drives frame by frame. It panics if a read or write fails.
 type peer10 struct {
 	t      *testing.T
 	conn   net.Conn

@@ -38,7 +38,7 @@ type Source interface {
 	Receive(ctx context.Context) ([]Message, error)
 	// Ack acknowledges deliveries without blocking. It may reorder tags.
 	Ack(tags []uint64) error
-	// Cancel asks for the end of deliveries without blocking.
+	// Cancel asks the source to stop delivering. It does not block.
 	Cancel() error
 	// Close requeues the unacknowledged deliveries. It returns nil if the source has received all acknowledgements.
 	Close(ctx context.Context) error
@@ -124,7 +124,7 @@ type Config struct {
 	ReconnectDelay time.Duration
 	// StopTimeout bounds the wait for confirms after the context has ended; 0 means 10 seconds.
 	StopTimeout time.Duration
-	// UrgentCauses are the causes of the context for which Run returns within 2 seconds.
+	// UrgentCauses lists context cancellation causes (see context.Cause) that make Run return within 2 seconds.
 	UrgentCauses []error
 }
 

@@ -23,7 +23,7 @@ type world struct {
 	changed chan struct{}
 
 	total, delivered, prefetch, size int
-	properties                       []byte // not nil: the messages are redelivered, with these properties
+	properties                       []byte // if set, messages are marked redelivered and have these properties
 	acked                            map[uint64]bool
 	opened, canceled, noAck          bool
 	sourceErr                        error
@@ -51,7 +51,7 @@ func (w *world) do(f func()) {
 	w.changed = make(chan struct{})
 }
 
-// await returns once ready, which runs under the lock, is true.
+// await waits until the ready function, which runs under the lock, returns true.
 func (w *world) await(ctx context.Context, ready func() bool) error {
 	for {
 		w.mu.Lock()

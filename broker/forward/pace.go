@@ -7,14 +7,14 @@ import (
 )
 
 const (
-	// burst is how far a pacer can catch up after a late timer.
+	// burst is the maximum lost time that a pacer makes up after a timer fires late.
 	burst = 50 * time.Millisecond
 	// assumedMessageSize converts a byte rate into a prefetch count.
 	assumedMessageSize = 4 << 10
 )
 
-// prefetch returns the prefetch count. Under a rate limit it covers about one second, so that deliveries
-// do not run into the source's consumer timeout and a stop has few of them to finish.
+// prefetch returns the prefetch count. Under a rate limit, it is about one second's worth of messages, so that
+// deliveries do not hit the source's consumer timeout and few remain to be forwarded on shutdown.
 func (c *Config) prefetch() int {
 	n := float64(min(cmp.Or(c.Prefetch, DefaultPrefetch), math.MaxUint16))
 	for _, bound := range []float64{float64(c.Limit), c.MessageRate, c.ByteRate / assumedMessageSize} {
@@ -31,7 +31,7 @@ type pacer struct {
 	next                  time.Time
 }
 
-// admit charges for a message and returns 0, or returns how long the message must wait.
+// admit returns how long a message must wait. If the result is 0, the message was counted against the rate limits.
 func (p *pacer) admit(size int) time.Duration {
 	var seconds float64
 	if p.messageRate > 0 {

@@ -34,7 +34,7 @@ func SetProperty(raw []byte, flag wire.PropertyFlags, value []byte) []byte {
 		}
 		end += len(v)
 		if f&(wire.HasHeaders|wire.HasDeliveryMode|wire.HasPriority|wire.HasTimestamp) == 0 {
-			end++ // the length of a string
+			end++ // a string's length byte
 		}
 		if f > flag {
 			start = end

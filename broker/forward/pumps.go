@@ -36,7 +36,7 @@ type outlet struct {
 	Destination
 	confirms <-chan batch[Confirm]
 	sent     chan error // the result of the Send in progress
-	sending  []*entry   // the messages of that Send
+	sending  []*entry   // the messages of the Send in progress
 	lastSeq  uint64
 
 	send   func([]Message)

@@ -16,7 +16,7 @@ import (
 const (
 	defaultMaxBytes    = 64 << 20
 	defaultStopTimeout = 10 * time.Second
-	closeTimeout       = 3 * time.Second // for each end
+	closeTimeout       = 3 * time.Second // applies to the source and the destination separately
 	urgentStopTimeout  = time.Second
 	urgentCloseTimeout = 400 * time.Millisecond
 
@@ -28,8 +28,8 @@ const (
 
 // Run opens the destination and then the source, forwards messages, and closes both.
 //
-// The end of ctx is an orderly stop. Run cancels the consumer, forwards the messages that were already delivered
-// regardless of the rate limits, and returns nil. It returns an error if it could not finish the messages in flight,
+// Canceling ctx stops Run gracefully: it cancels the consumer, forwards the messages already delivered without
+// rate limiting, and returns nil. It returns an error if it could not finish the messages in flight,
 // which may then be duplicated. It also returns nil when the work is complete.
 func Run(ctx context.Context, from OpenSource, to OpenDestination, cfg Config) (Stats, error) {
 	f := &forwarder{
@@ -48,7 +48,7 @@ func Run(ctx context.Context, from OpenSource, to OpenDestination, cfg Config) (
 	}
 	f.outlet = newOutlet(ctx, destination)
 
-	// work outlives ctx by the stop timeout.
+	// The work context is canceled one stop timeout after ctx.
 	work, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -96,7 +96,7 @@ type forwarder struct {
 	canceled   bool
 	finished   bool
 	sourceErr  error
-	probe      bool // the lost source counts deliveries
+	probe      bool // the source was lost, and it counts failed deliveries
 
 	open           OpenDestination
 	outlet         *outlet // nil while reconnecting
@@ -183,8 +183,8 @@ func (f *forwarder) loop(ctx, work context.Context, wg *sync.WaitGroup) error {
 	}
 }
 
-// checkFinished calls Config.Finished in the background. Its reply from the source can be queued behind deliveries,
-// which the loop must keep reading.
+// checkFinished calls Config.Finished in the background, because the source's reply can be queued behind deliveries
+// that the main loop must keep reading.
 func (f *forwarder) checkFinished(ctx context.Context, wg *sync.WaitGroup) <-chan finishCheck {
 	checked := make(chan finishCheck, 1)
 	wg.Go(func() {
@@ -251,7 +251,7 @@ func (f *forwarder) receive(b batch[Message]) error {
 	return nil
 }
 
-// send starts to publish the waiting messages. If a rate limit delays one, the channel says when to continue.
+// send starts publishing the waiting messages. If rate-limited, it returns a channel that fires when it is time to resume.
 func (f *forwarder) send(unlimited bool) (due <-chan time.Time) {
 	o := f.outlet
 	if o.sending != nil {
@@ -384,7 +384,7 @@ func (f *forwarder) closeDestination(ctx context.Context) {
 	f.outlet = nil
 }
 
-// closing returns the context for closing one end.
+// closing returns the context for closing the source or the destination.
 func (f *forwarder) closing(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), f.timeout(ctx, closeTimeout, urgentCloseTimeout))
 }

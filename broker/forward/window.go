@@ -12,15 +12,15 @@ import (
 type entry struct {
 	Message
 	order       int64 // arrival order
-	counted     bool  // the source has counted a failed delivery of it
-	settled     bool  // the source no longer has it
+	counted     bool  // the source has counted a failed delivery of this message
+	settled     bool  // already removed from the source
 	unsendable  bool  // Rewrite failed
 	attempts    int
-	interrupted int // destinations that failed while it was in flight
+	interrupted int // number of destination failures while this message was in flight
 }
 
-// isolated reports whether the message must be sent alone. A message that makes the destination close the channel
-// would otherwise have its neighbors duplicated on every attempt.
+// isolated reports whether the message must be sent alone. Otherwise a message that makes the destination close the
+// channel would cause the other in-flight messages to be duplicated on every attempt.
 func (e *entry) isolated() bool { return e.interrupted >= 2 }
 
 func byOrder(a, b *entry) int { return cmp.Compare(a.order, b.order) }
@@ -39,11 +39,11 @@ func hasDeliveryCount(m *Message) bool {
 	return false
 }
 
-// window holds every entry in exactly one of three places.
+// window tracks unconfirmed messages. Each is in exactly one state: waiting, in flight or held.
 type window struct {
 	waiting  []*entry          // to be sent, oldest first
 	inFlight map[uint64]*entry // by the destination's sequence number
-	held     []*entry          // refused, until the next retry
+	held     []*entry          // refused by the destination; waiting for the next retry
 	bytes    int
 }
 

@@ -25,7 +25,7 @@ type Listener struct {
 	count    atomic.Uint64
 }
 
-// NewListener returns a listener for the named node. The name makes the names of its connections unique in the cluster.
+// NewListener returns a listener for the given node. Connection names include the node name to be unique cluster-wide.
 func NewListener(node string) *Listener {
 	l := &Listener{node: node, accepted: make(chan net.Conn), closed: make(chan struct{})}
 	l.close = sync.OnceFunc(func() { close(l.closed) })

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// InternalUser is the user of a connection whose URI names none. RabbitMQ uses this name for its own actions.
+// InternalUser is the user name for a connection whose URI has no user. RabbitMQ uses this name for its own actions.
 const InternalUser = "rmq-internal"
 
 // Authenticator is a core.Authenticator that handles in-process connections, and passes all others to the Checker.
@@ -21,8 +21,8 @@ func (a Authenticator) Offer(attempt auth.Attempt) []string {
 	return a.Checker.Offer(attempt)
 }
 
-// Login gives an in-process connection the identity that its URI asks for. As in RabbitMQ, a user without a password
-// is not authenticated. That grants nothing, because the URI could leave out the user and get all permissions.
+// Login gives an in-process connection the identity named in its URI. As in RabbitMQ, a user name without a password
+// is accepted unchecked. This is not a privilege escalation: a URI with no user at all gets full permissions.
 func (a Authenticator) Login(ctx context.Context, attempt auth.Attempt) (*auth.Identity, error) {
 	p, ok := attempt.Peer.(*peer)
 	switch {

@@ -41,7 +41,7 @@ var fates = map[Answer]control.Fate{
 	Unseen: control.Unseen, Skip: control.Skipped, Interrupt: control.Interrupted,
 }
 
-// txAnswers maps the outcomes of the log to those of consumers.
+// txAnswers maps the transaction outcomes stored in the log to Answer values.
 var txAnswers = [...]Answer{queue.TxAck: Ack, queue.TxReject: Reject, queue.TxRequeue: Requeue, queue.TxFail: Fail}
 
 // TxOutcome returns a as the outcome of a transaction's settlement. Unseen counts as Requeue.

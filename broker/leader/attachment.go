@@ -21,7 +21,7 @@ type attachment struct {
 	resuming []Request       // the requests that are buffered between the first Resume and Resumed
 	watchdog watchdog
 
-	later map[uint64][]Request // the requests of each subscription that wait for the end of the takeover
+	later map[uint64][]Request // requests deferred until the takeover ends, by subscription
 }
 
 // Attachment is an edge's handle on an engine.
@@ -30,9 +30,9 @@ type Attachment struct {
 	at *attachment
 }
 
-// Attach connects an edge to the engine, which sends its events to out. It replaces an older attachment of the
-// same edge, whose subscriptions then wait for Resume. The edge must send its Resume requests, if it has any, and
-// then Resumed.
+// Attach connects an edge to the engine, and events for the edge go to out. If the edge was already attached, the old
+// attachment is replaced and its subscriptions are kept for resuming. The edge must send any Resume requests,
+// followed by Resumed.
 func (e *Engine) Attach(edge EdgeID, out Outlet) (*Attachment, error) {
 	at := &attachment{edge: edge, out: out, attached: true, subs: make(map[uint64]*sub)}
 	ok := e.loop.Post(func() {
@@ -66,8 +66,8 @@ func (a *Attachment) Request(r Request) error {
 	return nil
 }
 
-// Detach reports that the stream is broken. The edge keeps its unacknowledged messages until its process is known to
-// have exited, it is evicted, or Config.Grace has passed.
+// Detach reports that the edge's stream is broken. The edge keeps its unacknowledged messages until its process is
+// known to have exited, the edge is evicted, or Config.Grace has passed.
 func (a *Attachment) Detach() {
 	a.e.loop.Post(func() { a.e.detached(a.at) })
 }
@@ -128,8 +128,8 @@ func (e *Engine) do(at *attachment, r Request) {
 	}
 }
 
-// waits defers r until the end of the takeover if it concerns a new exclusive consumer, and reports whether it did.
-// Before then, the queue's other consumers are unknown.
+// waits defers a request for a new exclusive consumer until the takeover ends, because the queue's other consumers
+// are unknown until then. It reports whether r was deferred.
 func (at *attachment) waits(e *Engine, r Request) bool {
 	if e.serving {
 		return false
@@ -209,7 +209,7 @@ func (e *Engine) detached(at *attachment) {
 	e.awaitReturn(at, e.cfg.Grace)
 }
 
-// awaitReturn stops serving at, and ends its subscriptions unless the edge attaches again in time.
+// awaitReturn stops serving the attachment, and ends its subscriptions unless the edge reattaches within the timeout.
 func (e *Engine) awaitReturn(at *attachment, within time.Duration) {
 	at.attached = false
 	deadline := time.Now().Add(within)
@@ -305,14 +305,14 @@ func (q *queueRuntime) refusesGet() error {
 	if q.dispatch.Traits().KeepsMessages {
 		return ErrStream
 	}
-	if q.settings.SingleActive && q.settings.Quorum { // as in RabbitMQ, classic queues and exclusive consumers allow it
+	if q.settings.SingleActive && q.settings.Quorum { // as in RabbitMQ, basic.get is allowed on classic queues and alongside exclusive consumers
 		return ErrSingleActive
 	}
 	return nil
 }
 
-// awaitsSettlements reports whether a get or a drain must wait for the next commit. A client that acknowledges a
-// message and then requests the next one of its group would otherwise find the key still busy.
+// awaitsSettlements reports whether a get or a drain must wait for the next commit. Otherwise a client that acks a
+// message and then requests the next one in the same message group would find the group's key still busy.
 func (q *queueRuntime) awaitsSettlements() bool {
 	return q.dispatch.Traits().StrictOrder && q.msgs.Leaving()
 }

@@ -21,7 +21,7 @@ const (
 
 // Browse selects messages to inspect. Browsing does not change them.
 type Browse struct {
-	After   uint64 // list only higher numbers
+	After   uint64 // list only messages whose Number is greater than this
 	Letters bool   // list the pending dead-lettered messages instead, which are numbered separately
 	Held    bool   // list only unacknowledged messages
 	Limit   int
@@ -75,7 +75,7 @@ func (e *Engine) Browse(ctx context.Context, id queue.ID, b Browse) (s Sight, er
 			if b.Match != nil && !b.Match(&m.Message) {
 				continue
 			}
-			m.Message = message.Converted(&m.Message) // before the body is cut
+			m.Message = message.Converted(&m.Message) // convert before truncating the body
 			m.BodyBytes = len(m.Message.Body)
 			m.Message.Body = m.Message.Body[:min(b.Bytes, m.BodyBytes)]
 			bytes += m.Message.PayloadSize()
@@ -84,7 +84,7 @@ func (e *Engine) Browse(ctx context.Context, id queue.ID, b Browse) (s Sight, er
 	}
 }
 
-// settledMeanwhile reports whether a listed message has been removed since, which explains a failed read.
+// settledMeanwhile reports whether a message was removed after it was listed, which would explain a failed read.
 func (e *Engine) settledMeanwhile(id queue.ID, m *Browsed, dead bool) (gone bool) {
 	e.cfg.Log.Locked(func(s *queue.State) {
 		sq := s.Queue(id)

@@ -145,7 +145,7 @@ func TestABrowserResumesAfterTheConsumersHaveReported(t *testing.T) {
 		a, o := r.attach("a")
 		request(t, a, resume...)
 		want(t, "during the takeover", o.take())
-		a, o = r.attach("a") // its link broke
+		a, o = r.attach("a") // reattach, as if the edge's stream had broken
 		request(t, a, resume...)
 		b, _ := r.attach("b")
 		request(t, b, leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(0), Held: seqs(2, 2)}, leader.Resumed{})

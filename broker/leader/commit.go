@@ -17,7 +17,7 @@ type pendingCommit struct {
 	then     []func()
 	toReport map[queue.ID]struct{} // queues whose unacknowledged totals must be reported to the log
 
-	withReasons bool // the group keeps ledgers, so commands may say why they remove messages
+	withReasons bool // the group keeps ledgers, so commands may include removal reasons
 }
 
 // deferred is an event that waits for a commit.
@@ -96,9 +96,9 @@ func (e *Engine) flushControl() {
 	})
 }
 
-// flushUnackedReports adds the changed unacknowledged totals to the control batch. They go last, so they exclude
-// the batch's settlements. The deliveries that they count are sent only after the commit, so a client that has
-// received a message cannot publish ahead of the report.
+// flushUnackedReports appends the changed unacknowledged totals to the control batch. They come last, so they exclude
+// messages settled in this batch. The counted deliveries are sent only after the commit, so anything a client
+// publishes after receiving one of them follows the report in the log.
 func (e *Engine) flushUnackedReports() {
 	if !e.serving {
 		return

@@ -21,12 +21,12 @@ type Config struct {
 	// Announce notifies an edge that this node is the new leader. attached is true if the edge will resume
 	// subscriptions. An error means that the edge could not be reached.
 	Announce func(ctx context.Context, edge EdgeID) (attached bool, err error)
-	// EdgeGone tells whether an edge's process is known to have ended. A suspicion is not enough:
-	// its messages are requeued at once, without waiting for its delivery lease to expire.
+	// EdgeGone reports whether an edge's process is known to have exited. It must be certain, because the
+	// edge's messages are then requeued at once, without waiting for its delivery lease to expire.
 	EdgeGone func(EdgeID) bool
-	// NetworkStable reports that this node's connections have not been recovering from an outage, so an
-	// edge that does not respond is probably down. A takeover then waits for that edge only until its
-	// delivery lease has expired. Nil: it always waits for Grace.
+	// NetworkStable reports whether this node's connections have been free of recent outages. If so, an
+	// unresponsive edge is probably down, and a takeover waits only until the edge's delivery lease
+	// expires. If NetworkStable is nil, a takeover always waits for Grace.
 	NetworkStable func() bool
 	// Unused is called when a queue has lost its last consumer. It must not block.
 	Unused func(queue.ID)
@@ -43,7 +43,7 @@ type Config struct {
 	// there is no target. A Full means that a target rejected it. Any other error causes a retry. Before the final
 	// result, done may receive Silent errors, unless an operator is moving the message.
 	DeadLetter func(ctx context.Context, s queue.Settings, d Dead, done func(error))
-	// TxPeers reaches the other logs of a transaction. Nil: only its coordinator can end a transaction.
+	// TxPeers contacts the other logs in a transaction. If it is nil, only the coordinator can end a transaction.
 	TxPeers TxPeers
 	// Underway limits the dead-lettered messages that all engines of a node have in flight, because their bodies are
 	// in memory. If it is nil, this engine has its own limit.

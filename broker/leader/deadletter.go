@@ -16,11 +16,11 @@ type Dead struct {
 	Reason  queue.Reason
 	Died    time.Time
 	Message queue.Message
-	Moves   bool         // the message is in this node's memory, which is freed when it has arrived
+	Moves   bool         // the message is in this node's memory and is freed once it reaches its target
 	To      *Destination // the destination that an operator chose; if nil, the queue's settings decide
 	Safe    []queue.ID   // the targets that already have the message
-	// Avoid is called just before publishing to a target, unless it is nil. If it returns true, the target is known to
-	// be full. It must be skipped, and the result must be a Full.
+	// Avoid, if not nil, is called just before publishing to a target. It returns true if the target is known to be
+	// full. The router must then skip the target and report a Full error.
 	Avoid func(queue.ID) bool
 	// Dropped is called before done(nil) if no queue has received the message. It may be nil.
 	Dropped func(outcome queue.Counter)

@@ -54,7 +54,7 @@ func TestDeliveriesCountFailures(t *testing.T) {
 	})
 }
 
-// RabbitMQ counted this way before 4.3.
+// Before 4.3, RabbitMQ counted every requeue toward the delivery limit.
 func TestRequeuesMayCountAsFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{CountReturns: true})

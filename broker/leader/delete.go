@@ -15,7 +15,7 @@ type lifecycle struct {
 	reported      time.Time // when Config.Expired was last called
 	sealing       bool      // a delete with if-unused is in progress, so new consumers are refused
 	deletingUntil time.Time // a deletion is expected by this time; until then, consumers and declares are refused
-	drainDeadline time.Time // when the deleted queue is removed at the latest; zero if it is not deleted
+	drainDeadline time.Time // deadline for removing a deleted queue; zero if the queue is not deleted
 }
 
 // draining reports whether the queue is deleted and only waits for its dead-lettered messages.
@@ -41,8 +41,8 @@ func (e *Engine) Seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool) 
 	return ready, err
 }
 
-// deletionTimeout is longer than it takes to delete the definition of a sealed queue. If the deletion fails, the
-// queue remains usable after this time.
+// deletionTimeout is the time allowed for deleting a sealed queue's definition. If the deletion fails, the queue
+// becomes usable again after this timeout.
 const deletionTimeout = 2 * time.Second
 
 func (e *Engine) seal(ctx context.Context, id queue.ID, ifUnused, ifEmpty bool, done func(uint64, error)) {
@@ -95,8 +95,8 @@ const (
 	ifEmptyPoll = 10 * time.Millisecond
 )
 
-// forwarding reports whether the queue may have messages that are on their way to other queues. Deleting it would
-// destroy those that do not arrive.
+// forwarding reports whether the queue may have messages in flight to other queues. Deleting the queue would
+// lose any that fail to arrive.
 func (q *queueRuntime) forwarding() bool {
 	return q.msgs.Moving() || q.deadLetters.Pending() > 0
 }

@@ -20,11 +20,12 @@ type demandWatch struct {
 	timeout loop.Timer
 }
 
-// AwaitDemand reports whether a federated queue wants messages from its upstreams. It does while it has no ready
-// messages, and a consumer with a priority of at least 0 could take one. The links of other brokers consume with a
-// lower priority, so they cause no demand.
+// AwaitDemand reports whether a federated queue wants messages from its upstreams. A queue has demand if it has no
+// ready messages and a consumer with priority 0 or higher could take one. Other brokers' federation links consume
+// with a negative priority, so they create no demand.
 //
-// It returns as soon as the result differs from known, and otherwise after DemandWait. It does not count as use of the queue.
+// AwaitDemand returns once the demand differs from the "known" argument, or after DemandWait. The call does not count
+// as use of the queue.
 func (e *Engine) AwaitDemand(ctx context.Context, id queue.ID, known bool) (bool, error) {
 	return callQueue(ctx, e, id, func(q *queueRuntime, done func(bool, error)) { e.watchDemand(q, known, done) })
 }

@@ -9,7 +9,7 @@ import (
 // writes counts the messages that each virtual host stores under this leader. Followers do not count, so a message
 // counts once per queue, regardless of the number of replicas.
 type writes struct {
-	counted map[queue.ID]uint64 // queue.Queue.Published when it was last recorded, if not 0
+	counted map[queue.ID]uint64 // last recorded value of queue.Queue.Published, if nonzero
 	fresh   map[string]uint64   // by virtual host; empty between calls of count
 }
 

@@ -14,7 +14,7 @@ import (
 // coldLog pretends that messages with the body "cold" are on disk.
 type coldLog struct {
 	leader.Log
-	repairedAt time.Time // they are corrupt until then
+	repairedAt time.Time // cold messages read as corrupt until this time
 }
 
 func (l *coldLog) Message(ref queue.Ref) (queue.Message, bool, error) {

@@ -74,8 +74,8 @@ func TestRequeuedMessageKeepsItsPositionAndIsFlagged(t *testing.T) {
 	})
 }
 
-// A message that was lost in transit is delivered after later ones. Without the flag, it would appear to be out of
-// order.
+// A message that was lost in transit is delivered after later ones. Without the redelivered flag, it would appear to
+// be out of order.
 func TestOvertakenUnseenMessageIsFlagged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -189,7 +189,7 @@ func TestCancelFollowsPendingNoAckDeliveries(t *testing.T) {
 	})
 }
 
-// An edge repeats a requeue because the confirmation was lost with its stream. The message is delivered once.
+// An edge resends a requeue because its stream broke before the confirmation arrived. The message is redelivered once.
 func TestRepeatedRequeueRedeliversOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}

@@ -2,19 +2,19 @@ package leader
 
 import "slices"
 
-// Drain asks for a Drained event once Sub has used its message credit or the queue has nothing more for it. An edge has
-// one Drain outstanding per subscription, and repeats it after Resume. A cancelled subscription gets no response.
-// It needs level 3.
+// Drain requests a Drained event once Sub has used up its message credit or no more messages are available to it. An
+// edge has at most one Drain outstanding per subscription, and resends it after Resume. A cancelled subscription gets
+// no response. Drain requires level 3.
 type Drain struct {
 	Sub        uint64
 	KeepCredit bool // only count the ready messages, and do not wait for byte credit
 }
 
-// Drained is the response to Drain. It follows all deliveries that were made before it.
+// Drained is the response to Drain. It arrives after all earlier deliveries.
 type Drained struct {
 	Sub    uint64
 	Unused int    // the message credit that the leader has taken back
-	Ready  uint64 // for a stream's consumer or a browser, at most this many messages follow its position
+	Ready  uint64 // for a stream consumer or browser: an upper bound on its unread messages
 }
 
 func (Drain) request() {}
@@ -68,7 +68,7 @@ func (q *queueRuntime) finishDrain(d *pendingDrain) bool {
 	if !s.Active || !s.at.attached {
 		return true
 	}
-	if !q.dispatch.Exhausted(&s.Consumer) && (!d.keepCredit || s.Bytes > 0) { // a slow consumer would delay a count for its whole backlog
+	if !q.dispatch.Exhausted(&s.Consumer) && (!d.keepCredit || s.Bytes > 0) { // a count must not wait for a slow consumer to work through its backlog
 		return false
 	}
 	if !d.keepCredit && s.Messages > 0 {
@@ -78,7 +78,7 @@ func (q *queueRuntime) finishDrain(d *pendingDrain) bool {
 	switch {
 	case s.deferred == 0:
 		s.at.out.Send(event)
-	case d.keepCredit: // more deliveries may always be waiting for a commit
+	case d.keepCredit: // do not wait: there may always be more deliveries awaiting a commit
 		q.e.control.send(s.at, event)
 	default: // a deferred delivery that is withheld returns its credit
 		return false

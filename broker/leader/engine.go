@@ -23,7 +23,7 @@ type Engine struct {
 	queues     map[queue.ID]*queueRuntime
 	edges      map[EdgeID]*attachment
 	dirty      map[queue.ID]struct{} // queues scheduled for processing
-	processing map[queue.ID]struct{} // the previous dirty set during a pass of work; empty otherwise
+	processing map[queue.ID]struct{} // the previous dirty set while e.work runs; empty otherwise
 	resigning  bool                  // a leadership transfer is in progress, so nothing is delivered
 	takeover
 	settings settingsCheck
@@ -141,8 +141,8 @@ func (e *Engine) work() {
 // Applied tells the engine which queues an applied entry touched. It never blocks.
 func (e *Engine) Applied(touched []queue.ID) { e.loop.Touch(touched) }
 
-// touched schedules a queue that an applied entry changed. A queue without runtime state gets one only if it has
-// work to do without consumers.
+// touched schedules a queue that was changed by an applied entry. If the queue has no runtime state yet, the state
+// is created only if there is work to do without consumers.
 func (e *Engine) touched(id queue.ID) {
 	e.stats.lengths.changed(id)
 	q := e.queues[id]

@@ -7,12 +7,12 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/loop"
 )
 
-// missedPingsMax is how many intervals in a row an edge may miss before it is evicted: 4 s.
-// Intervals are counted rather than timed, so a pause of the leader itself counts as one.
+// missedPingsMax is the number of consecutive ping intervals (4 s in total) that an edge may miss before eviction.
+// The watchdog counts ticks rather than elapsed time, so a pause of the leader itself counts as only one miss.
 const missedPingsMax = 8
 
-// watchdog notices that an edge has stopped sending pings. An edge that has never sent one, because it
-// runs an older version or is in this process, is not watched.
+// watchdog detects when an edge stops sending pings. Edges that have never sent a ping (older versions
+// and in-process edges) are not watched.
 type watchdog struct {
 	on     bool
 	missed int
@@ -25,7 +25,7 @@ func (e *Engine) ping(at *attachment) {
 	at.out.Send(Pong{Leased: e.cfg.Log.Leased()})
 }
 
-// watch starts the watchdog of at, unless it is running. It keeps running when the stream breaks.
+// watch starts the attachment's watchdog if it is not running. The watchdog keeps running if the stream breaks.
 func (e *Engine) watch(at *attachment) {
 	w := &at.watchdog
 	if w.on {
@@ -46,9 +46,9 @@ func (e *Engine) watch(at *attachment) {
 	w.check.Do()
 }
 
-// evict requeues the messages of a silent edge and lets other consumers take over from its single active ones.
-// Its subscriptions stay registered for longer, so that a short outage does not delete an auto-delete queue
-// or cost an exclusive consumer its place. The edge has to attach again to resume them.
+// evict requeues an unresponsive edge's messages and lets other consumers replace its single active consumers.
+// The edge's subscriptions stay registered a while longer, so that a short outage does not delete an auto-delete
+// queue or displace an exclusive consumer. The edge must reattach to resume them.
 func (e *Engine) evict(at *attachment) {
 	requeued := 0
 	for _, subs := range []map[uint64]*sub{at.before, at.subs} {

@@ -212,7 +212,7 @@ func TestNothingExpiresBeforeTheQueueIsConfigured(t *testing.T) {
 	})
 }
 
-// futureRig has a queue with a TTL of 1 s, whose first message was stored by a clock that was two hours ahead.
+// futureRig returns a rig whose queue has a 1 s TTL and a first message timestamped two hours in the future.
 func futureRig(t *testing.T) *rig {
 	s := withDLX
 	s.MessageTTL = limit(1000)

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// publishColored publishes messages whose header color is the first letter of their body.
+// publishColored publishes messages whose "color" header is the first letter of their body.
 func (g *groupRig) publishColored(bodies string) {
 	g.send(colored(g.t, bodies)...)
 	synctest.Wait()

@@ -69,7 +69,7 @@ func (g *groupRig) consume(sub uint64, credit int) {
 	g.do(leader.Subscribe{Sub: sub, Queue: q1, Consumer: leader.Consumer{Messages: credit, Bytes: 1 << 40}})
 }
 
-// answer settles first deliveries, and returns no credit.
+// answer settles messages that are on their first delivery. It grants no new credit.
 func (g *groupRig) answer(sub uint64, a leader.Answer, numbers ...uint64) {
 	var spans []leader.Span
 	for _, seq := range numbers {
@@ -247,7 +247,7 @@ func TestALateEdgeDoesNotShareAKey(t *testing.T) {
 	})
 }
 
-// Two events wait for commits. The lease is lost for the first, and is back for the second.
+// Two events wait for their commits. The lease is lost at the first commit and regained by the second.
 func TestAWithheldDeliveryIsNotOvertaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := new(slowLog)
@@ -266,7 +266,7 @@ func TestAWithheldDeliveryIsNotOvertaken(t *testing.T) {
 	})
 }
 
-// readCounter counts the messages that are read, and the most that are read in one pass over a queue.
+// readCounter tracks the total number of message reads and the maximum number in one pass over a queue.
 type readCounter struct {
 	*transient.Log
 	reads, pass, most atomic.Int64
@@ -295,7 +295,7 @@ func (g *groupRig) countReads() *readCounter {
 	return log
 }
 
-// backlog is the length of a long backlog.
+// backlog returns the number of messages to use in tests with a long backlog.
 func backlog() int {
 	if testing.Short() {
 		return 30_000

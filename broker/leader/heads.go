@@ -46,15 +46,15 @@ func (e *Engine) Heads(ctx context.Context, ids []queue.ID) (heads []Head, err e
 		if ctx.Err() != nil {
 			break
 		}
-		if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // otherwise it was just settled, or its delivery will report the error
+		if m, _, err := e.cfg.Log.Message(f.ref); err == nil { // on error, either the message was just settled or its delivery will report the error
 			heads = append(heads, Head{f.queue, m.Properties})
 		}
 	}
 	return heads, err
 }
 
-// HeadColumn computes a value from the properties of the first message of each included queue. It stops
-// reading after limit, but reads at least one message. include may be called after ctx has ended.
+// HeadColumn computes a value from the properties of each included queue's first message. It stops at the time
+// limit, but reads at least one message. The include function may still be called after ctx has ended.
 func (e *Engine) HeadColumn(ctx context.Context, limit time.Duration, include func(id queue.ID, vhost string) bool,
 	value func(properties []byte) float64) (c Column, err error) {
 	all, err := inspect(ctx, e, nil, func(s *queue.State) (all []first) {

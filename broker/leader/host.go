@@ -50,15 +50,15 @@ func (q *queueRuntime) CountRead() {
 	}
 }
 
-// ErrAwaitsRepair is wrapped by an error of Log.Message if the message is corrupt and the log is trying to repair it.
+// ErrAwaitsRepair is returned (wrapped) by Log.Message for a corrupt message that the log is trying to repair.
 // Other messages remain readable.
 var ErrAwaitsRepair = errors.New("the message is waiting for a repair")
 
-// repairRetry is the pause before such a message is read again.
+// repairRetry is the delay before retrying a read that failed with ErrAwaitsRepair.
 const repairRetry = time.Second
 
-// Unreadable handles a failed read of the next message for a consumer. The message is never skipped, because
-// another replica may have it. Only its own queue waits for a repair. Any other error stops the engine.
+// Unreadable handles a failed read of a consumer's next message. The message is never skipped, because another
+// replica may have an intact copy. ErrAwaitsRepair pauses only this queue. Any other error stops the engine.
 func (q *queueRuntime) Unreadable(seq uint64, err error) {
 	if errors.Is(err, ErrAwaitsRepair) {
 		q.ScheduleIn(repairRetry)

@@ -23,7 +23,7 @@ type lengths struct {
 	oldest      int64        // the lowest nonzero counted.oldest, or 0
 	oldestQueue queue.ID     // the queue with the oldest message
 	oldestGone  bool         // the oldest message has been removed
-	waiting     atomic.Int64 // oldest, as of the last update
+	waiting     atomic.Int64 // copy of lengths.oldest as of the last update
 }
 
 type counted struct {
@@ -51,7 +51,7 @@ func (l *lengths) note(sq *queue.Queue, f *Figures) {
 	}
 }
 
-// findOldest scans all non-empty queues, but only when the oldest message overall has been removed.
+// findOldest rescans all non-empty queues for the oldest message, but only if the previous oldest was removed.
 func (l *lengths) findOldest() {
 	if l.oldestGone {
 		l.oldestGone, l.oldest, l.oldestQueue = false, 0, 0

@@ -13,8 +13,8 @@ type Modification struct {
 	NotBefore   int64             // the earliest time of the next delivery in Unix milliseconds; 0: none
 }
 
-// modify adds a modification to the control batch that also gets the outcome of the delivery. Both are therefore
-// applied together, and a repeated settlement has no effect, because its Span no longer names a delivery.
+// modify adds a modification to the same control batch as the delivery's outcome, so that both are applied together.
+// A repeated settlement has no effect, because its Span no longer matches a delivery.
 func (e *Engine) modify(q *queueRuntime, seq uint64, a Answer, m *Modification) {
 	if (a != Requeue && a != Fail && a != Reject) || q.msgs.Pinned(seq) {
 		return

@@ -108,7 +108,7 @@ func (o *operation) take(q *queueRuntime, seq uint64) {
 	switch {
 	case q.msgs.IsUnacked(seq), q.msgs.IsReturning(seq):
 		o.result.Held++
-	case !ok || q.msgs.Taken(seq): // or its settlement is in flight
+	case !ok || q.msgs.Taken(seq): // the message is gone, or its settlement is in flight
 	case o.To == nil:
 		o.result.Done++
 		q.msgs.Delete(it)

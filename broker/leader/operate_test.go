@@ -212,8 +212,8 @@ func TestSingleMessagesAreDropped(t *testing.T) {
 	}
 }
 
-// A message stays in its queue, hidden from consumers, until the target has stored it. After a failed move, it returns
-// to its position.
+// A message stays in its queue, hidden from consumers, until the target has stored it. If the move fails, the message returns
+// to its original position.
 func TestSingleMessagesAreMoved(t *testing.T) {
 	for name, s := range map[string]queue.Settings{"plain": {}, "with a TTL": {MessageTTL: limit(60_000)}, "with priorities": {MaxPriority: 5}} {
 		subtest(t, name, func(t *testing.T) {

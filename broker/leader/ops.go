@@ -16,8 +16,8 @@ type Counts struct {
 	DeadLetters uint64 // dead-lettered messages that have not reached their targets
 }
 
-// call runs f on the engine's goroutine and waits for its reply. The caller may give up first, so f must not rely on it
-// for cleanup.
+// call runs f on the engine's goroutine and waits for f to reply. The caller may stop waiting first, so f must not rely on
+// the caller for cleanup.
 func call[T any](ctx context.Context, e *Engine, f func(done func(T, error))) (zero T, _ error) {
 	type reply struct {
 		value T
@@ -38,7 +38,7 @@ func call[T any](ctx context.Context, e *Engine, f func(done func(T, error))) (z
 	}
 }
 
-// callQueue is call for an operation that waits for the takeover and needs an existing queue.
+// callQueue is like call, but waits for the takeover to end and requires the queue to exist.
 func callQueue[T any](ctx context.Context, e *Engine, id queue.ID, f func(q *queueRuntime, done func(T, error))) (T, error) {
 	return call(ctx, e, func(done func(T, error)) { e.afterTakeover(onQueue(e, id, f, done)) })
 }
@@ -55,7 +55,7 @@ func onQueue[T any](e *Engine, id queue.ID, f func(*queueRuntime, func(T, error)
 	}
 }
 
-// exec is call for an operation without a result.
+// exec is like call, but for an operation that returns no result.
 func (e *Engine) exec(ctx context.Context, f func(done func())) error {
 	_, err := call(ctx, e, func(done func(any, error)) { f(func() { done(nil, nil) }) })
 	return err
@@ -70,9 +70,8 @@ func (e *Engine) afterTakeover(f func()) {
 	e.waiting = append(e.waiting, f)
 }
 
-// afterDeliveries runs f after the queue's waiting consumers have received its ready messages, if only a Mark in flight
-// delays them. Messages that are about to be delivered thus do not count as ready. It waits for only one Mark,
-// because another may always follow.
+// afterDeliveries runs f after any deliveries that are blocked only by an uncommitted Mark command, so that messages about to
+// be delivered do not count as ready. It waits for at most one Mark, because a busy queue may always have another in flight.
 func (e *Engine) afterDeliveries(id queue.ID, f func()) {
 	if q := e.runtimeOf(id); q != nil {
 		q.upToDate()
@@ -84,15 +83,15 @@ func (e *Engine) afterDeliveries(id queue.ID, f func()) {
 	f()
 }
 
-// Counts counts the messages and consumers of a queue, for queue.declare, which counts
-// as use of the queue. It waits for the end of a takeover, because the numbers are unknown until then.
+// Counts returns a queue's message and consumer counts for queue.declare, and marks the queue as used. It waits for the
+// takeover to end, because the counts are unknown until then.
 func (e *Engine) Counts(ctx context.Context, id queue.ID) (Counts, error) {
 	return call(ctx, e, func(done func(Counts, error)) {
 		e.afterTakeover(func() { e.afterDeliveries(id, onQueue(e, id, (*queueRuntime).declare, done)) })
 	})
 }
 
-// Observe is like Counts, but does not count as use of the queue.
+// Observe is like Counts, but does not mark the queue as used.
 func (e *Engine) Observe(ctx context.Context, id queue.ID) (Counts, error) {
 	return callQueue(ctx, e, id, func(q *queueRuntime, done func(Counts, error)) { q.counts(false, done) })
 }
@@ -105,7 +104,8 @@ func (q *queueRuntime) declare(done func(Counts, error)) {
 	q.counts(true, done) // a client that has closed a channel expects its messages to be ready
 }
 
-// counts waits for the next commit if the length of a limited queue depends on it, and optionally for requeues.
+// counts first waits for the next commit if it can change the length of a queue with a length limit. If awaitRequeues is set,
+// counts also waits for requeues in flight.
 func (q *queueRuntime) counts(awaitRequeues bool, done func(Counts, error)) {
 	q.upToDate()
 	if (awaitRequeues && q.msgs.Returning()) || (q.msgs.Limited() && q.msgs.Leaving()) {

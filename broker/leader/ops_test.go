@@ -49,7 +49,7 @@ func TestSealHonorsIfUnusedAndIfEmpty(t *testing.T) {
 	})
 }
 
-// A delete whose client gives up before the engine handles it leaves the queue usable.
+// The queue stays usable if the client cancels a delete before the engine handles the request.
 func TestAbandonedSealLeavesTheQueueOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -103,7 +103,7 @@ func TestCountsIncludeRequeuesInFlight(t *testing.T) {
 	})
 }
 
-// Messages whose delivery only waits for a mark are neither counted as ready nor purged.
+// Messages that will be delivered as soon as a Mark commits are neither counted as ready nor purged.
 func TestMessagesAboutToBeDeliveredAreNotReady(t *testing.T) {
 	for _, c := range []struct {
 		name string

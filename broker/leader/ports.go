@@ -16,24 +16,24 @@ var (
 	ErrDying = errors.New("queue is being deleted")
 	// ErrExclusive means that an exclusive consumer conflicts with another consumer.
 	ErrExclusive = errors.New("queue in exclusive use")
-	// ErrSingleActive refuses basic.get on a quorum queue with a single active consumer.
+	// ErrSingleActive is returned for basic.get on a quorum queue with a single active consumer.
 	ErrSingleActive = errors.New("operation not supported by a queue with a single active consumer")
-	// ErrStream refuses an operation that would remove messages from a stream, such as basic.get or a purge.
+	// ErrStream is returned for operations that would remove messages from a stream, such as basic.get or a purge.
 	ErrStream = errors.New("operation not supported by streams")
 	// ErrUnavailable means that no leader served the request in time. The request may still take effect.
 	ErrUnavailable = errors.New("queue temporarily unavailable")
 	// ErrNotLeading means that this node is not the leader of the queue's group.
 	ErrNotLeading = errors.New("not the leader of the queue's group")
-	// ErrInUse and ErrNotEmpty refuse a delete with if-unused and if-empty.
+	// ErrInUse and ErrNotEmpty are returned when a delete fails its if-unused or if-empty condition.
 	ErrInUse    = errors.New("queue in use")
 	ErrNotEmpty = errors.New("queue not empty")
 )
 
-// ErrFilterWithGroups refuses a consumer filter on a queue with message groups. A message that no filter selects
-// would block the later messages of its key.
+// ErrFilterWithGroups is returned for a consumer filter on a queue with message groups. A message that matched no filter
+// would block all later messages with the same key.
 var ErrFilterWithGroups = errors.New("x-filter cannot be used on a queue with message groups")
 
-// EdgeID identifies one run of a node that accepts client connections.
+// EdgeID identifies a node that accepts client connections. The ID changes when the node restarts.
 type EdgeID struct {
 	Node  string // the Raft server ID
 	Epoch uint64
@@ -50,9 +50,9 @@ type Consumer struct {
 	Since     time.Time // the subscription time by the edge's clock; a new leader orders consumers by it
 	Start     Start     // where a stream's consumer or a browser begins
 
-	Filter       string         // a valid text for filter.Load; "": none
+	Filter       string         // a valid expression for filter.Load, or ""
 	StreamFilter *filter.Stream // x-stream-filter; nil: none
-	Browse       bool           // it reads a queue's ready messages from Start on, without consuming them
+	Browse       bool           // read ready messages, beginning at Start, without consuming them
 }
 
 // Start is a position in a stream or a browsed queue. It is zero for a consumer that removes messages.
@@ -87,12 +87,11 @@ type Delivery struct {
 }
 
 // Cost returns the byte credit that the delivery uses: its body, properties and extensions, plus a fixed overhead. The
-// leader, the edge and the channel must all use it, or credit leaks.
+// leader, the edge and the channel must all use this method, or credit leaks.
 func (d *Delivery) Cost() int64 { return dispatch.Cost(&d.Message) }
 
-// Span identifies the deliveries of the messages First to Last that had the given Delivery.Returned. Each committed
-// requeue increments that count. A repeated settlement therefore never matches a later delivery, even at another
-// leader.
+// Span identifies deliveries by a range of messages, First to Last, and their requeue count, Delivery.Returned. Each
+// committed requeue increments the count, so a resent settlement never matches a later delivery, even after a leader change.
 type Span struct {
 	First, Last uint64
 	Returned    uint32
@@ -171,7 +170,7 @@ type Settled struct{ Number uint64 }
 // Pong is the response to a Ping. Leased is false when another node may be leading the group.
 type Pong struct{ Leased bool }
 
-// Evicted is the last event of an attachment whose pings have stopped. Its stream must be closed.
+// Evicted is the last event sent to an edge that has stopped pinging. The attachment's stream must then be closed.
 type Evicted struct{}
 
 func (Pong) event()       {}
@@ -194,9 +193,9 @@ type Subscribe struct {
 	Consumer Consumer
 }
 
-// Resume restores a subscription at a new leader or over a new stream. Held lists the deliveries that are
-// unacknowledged, or whose settlement Settled has not confirmed. No client has seen any other delivery that the leader
-// remembers for Sub.
+// Resume restores a subscription at a new leader or over a new stream. Held lists the deliveries that are unacknowledged, or
+// settled but not yet confirmed by a Settled event. Any other delivery that the leader has recorded for Sub never reached a
+// client.
 type Resume struct {
 	Sub       uint64
 	Queue     queue.ID
@@ -207,8 +206,8 @@ type Resume struct {
 	Held      []Span
 }
 
-// Resumed follows an attachment's Resume requests and its repeated, unconfirmed Settle requests. All of them take
-// effect together when it arrives.
+// Resumed marks the end of an attachment's Resume requests and resent Settle requests. The engine applies those requests
+// together when Resumed arrives.
 type Resumed struct{}
 
 // Get requests one message, which Sub then holds.
@@ -243,7 +242,7 @@ type Cancel struct{ Sub uint64 }
 // Release ends Sub and requeues its unacknowledged messages.
 type Release struct{ Sub uint64 }
 
-// Ping renews the edge's delivery lease. An edge that has sent one must keep sending them, or it is evicted.
+// Ping renews the edge's delivery lease. After its first Ping, an edge must keep pinging or be evicted.
 type Ping struct{}
 
 func (Ping) request()      {}

@@ -20,7 +20,7 @@ func TestPrioritiesAreStrictAndInOrder(t *testing.T) {
 		r.send(withPriority("6", 2), withPriority("7", 3))
 		o.take()
 		request(t, at, settle(1, 1, leader.Requeue, 4, 4), settle(1, 2, leader.Unseen, 2, 2), leader.Credit{Sub: 1, Messages: 10})
-		// Message 1 is flagged too, like every number below a message that was lost in transit.
+		// Message 1 is also flagged as redelivered, because a message with a higher number was lost in transit.
 		want(t, "requeued messages keep their priority", o.take(), "settled 2", "1:4*", "1:7", "1:6", "1:2*", "1:5", "1:1*")
 	})
 }
@@ -48,7 +48,7 @@ func TestOvertakenMessagesAreNotFlagged(t *testing.T) {
 	})
 }
 
-// A limit drops the next message to be delivered. A TTL applies at any position.
+// A length limit drops the message that is next in delivery order. A TTL expires messages anywhere in the queue.
 func TestPrioritiesWithLimitsAndTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := withDLX

@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// queueRuntime joins the components that serve one queue. It is lost with the leadership, and the next leader rebuilds
-// it from the edges' Resume requests.
+// queueRuntime holds the components that serve one queue. It is discarded when leadership is lost, and the next leader
+// rebuilds it from the edges' Resume requests.
 type queueRuntime struct {
 	e        *Engine
 	id       queue.ID

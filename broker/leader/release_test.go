@@ -49,7 +49,7 @@ func (r *rig) scheduled() (bodies []string) {
 	return bodies
 }
 
-// change applies c to all messages with an ID, and checks how many there were.
+// change applies c to all messages with the given ID, and checks that count messages were changed.
 func (r *rig) change(id string, c leader.ScheduleChange, count uint64) {
 	r.t.Helper()
 	got := uint64(0)

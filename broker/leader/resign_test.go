@@ -39,7 +39,8 @@ func (l *marks) take() (list []queue.Mark) {
 	return list
 }
 
-// A resigning leader lowers the mark and stops delivering. If it remains the leader, it first reserves again.
+// A resigning leader lowers the mark and stops delivering. If it stays leader after all, it must reserve sequence numbers
+// again before delivering.
 func TestResignLowersTheMark(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &marks{}
@@ -118,8 +119,8 @@ func TestResigningEndsWithItsContext(t *testing.T) {
 	})
 }
 
-// The lower mark may be committed after Resign has timed out. Deliveries must not use the old reservation meanwhile,
-// because the next leader would not flag them.
+// The command that lowers the mark may commit after Resign has timed out. Until then, deliveries must not use the old
+// reservation, because the next leader would not flag them as redelivered.
 func TestStayWaitsForTheLowerMarkToCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}

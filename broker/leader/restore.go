@@ -11,7 +11,7 @@ import (
 // RestorePatience is how long the due messages of a partly restored queue wait for the restore to make progress.
 const RestorePatience = schedule.RestorePatience
 
-// RestoreStatus describes a queue to a restore that is about to load messages.
+// RestoreStatus is the queue state that a restore checks before loading messages.
 type RestoreStatus struct {
 	Backup   uint64 // the backup ID of the queue's latest restore, or 0
 	Loaded   uint64 // messages loaded from that backup
@@ -22,7 +22,7 @@ type RestoreStatus struct {
 	NextSeq uint64
 }
 
-// RestoreStatus returns the restore status of a queue. It does not count as use.
+// RestoreStatus returns the restore status of a queue without marking the queue as used.
 func (e *Engine) RestoreStatus(ctx context.Context, id queue.ID) (RestoreStatus, error) {
 	return call(ctx, e, func(done func(RestoreStatus, error)) {
 		status, err := RestoreStatus{}, ErrNoQueue
@@ -38,6 +38,6 @@ func (e *Engine) RestoreStatus(ctx context.Context, id queue.ID) (RestoreStatus,
 var (
 	// ErrRestoreRefused means that a queue cannot start the restore of a backup.
 	ErrRestoreRefused = errors.New("the queue has an unfinished restore of another backup, or messages at the offsets of this one")
-	// ErrRestoreGap means that a restore does not continue at the message that the queue needs next.
+	// ErrRestoreGap means that a restore did not resume at the next message that the queue expects.
 	ErrRestoreGap = errors.New("the restore does not continue where the queue's last one ended; another restore may be running")
 )

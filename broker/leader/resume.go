@@ -6,8 +6,9 @@ import (
 	"github.com/warrenmq/warren/broker/leader/internal/tracker"
 )
 
-// buffers stores r if the edge is resuming, and reports whether it did. The requests then take effect together, so that
-// no delivery, drop or election is based on partial state. The edge's subscriptions and deliveries bound the buffer.
+// buffers queues r if the edge is resuming, and reports whether it did. Buffered requests are applied together, so that no
+// delivery, drop or consumer election sees partial state. The buffer is bounded by the edge's number of subscriptions and
+// deliveries.
 func (at *attachment) buffers(r Request) bool {
 	_, begins := r.(Resume)
 	if _, ends := r.(Resumed); ends || (!begins && at.resuming == nil) {
@@ -37,7 +38,7 @@ func (e *Engine) resume(at *attachment, r Resume) {
 	s := newSub(at, r.Sub, q, r.Consumer, !r.Cancelled)
 	rivals := q.dispatch.Rivals(&s.Consumer, previous)
 	err := q.dispatch.Open(&s.Consumer, previous)
-	if len(rivals) > 0 && e.serving { // it missed the takeover, and a conflicting consumer has subscribed since
+	if len(rivals) > 0 && e.serving { // the edge missed the takeover, and a conflicting consumer has since subscribed
 		err = ErrExclusive
 	}
 	if err != nil {
@@ -103,7 +104,7 @@ func (at *attachment) resumeBrowser(q *queueRuntime, r Resume, old *sub) {
 	}
 }
 
-// replace takes over the unacknowledged messages of old that reached the edge. The others become ready again.
+// replace moves to s those of old's unacknowledged messages that reached the edge. The rest become ready again.
 func (s *sub) replace(old *sub, arrived []Span) {
 	msgs := s.q.msgs
 	s.q.dispatch.Remove(&old.Consumer, &s.Consumer)

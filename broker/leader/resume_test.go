@@ -74,7 +74,7 @@ func TestSettlementsOfALateEdgeApply(t *testing.T) {
 	}
 }
 
-// A forced recovery may lose requeues with the end of the log.
+// A forced recovery may lose the tail of the log, including requeues.
 func TestADeliveryThatIsAheadOfTheLogIsHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := delivering(t, queue.Settings{}, 1, "1")
@@ -110,7 +110,7 @@ func TestRepeatedAckSubtractsItsBytesOnce(t *testing.T) {
 	})
 }
 
-// Declares wait for the deletion of an abandoned auto-delete queue, so it must be reported as unused.
+// An abandoned auto-delete queue must be reported as unused, because declares block until it is deleted.
 func TestLateResumeOfACanceledConsumerReportsTheQueueUnused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{})

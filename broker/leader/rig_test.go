@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/transient"
 )
 
-// rig is an engine over a log in memory, inside a synctest bubble.
+// rig is a test fixture that runs an engine on an in-memory log, inside a synctest bubble.
 type rig struct {
 	t       *testing.T
 	log     *transient.Log
@@ -56,7 +56,7 @@ type fakeRouter struct {
 	err    error // the default result
 	decide func(leader.Dead) error
 	later  func(leader.Dead, func(error)) // if set, handles every message
-	holds  bool                           // results are withheld
+	holds  bool                           // if set, results are withheld
 	got    []string
 	waits  []func(error)
 
@@ -127,7 +127,6 @@ func newRig(t *testing.T, cfg leader.Config) *rig {
 	return r
 }
 
-// configure gives the queue its settings.
 func (r *rig) configure(s queue.Settings) {
 	r.t.Helper()
 	s.VHost, s.Name = "/", "q1"
@@ -242,7 +241,7 @@ func (r *rig) publish(bodies ...string) {
 	r.send(list...)
 }
 
-// send publishes in one batch and returns the ordinals that were refused, if they are known yet.
+// send publishes list as one batch. It returns the positions of the rejected messages, if already known.
 func (r *rig) send(list ...queue.Message) (refused []uint32) { return r.sendTo(q1, list...) }
 
 func (r *rig) sendTo(id queue.ID, list ...queue.Message) (refused []uint32) {
@@ -389,7 +388,7 @@ func (l *slowLog) fail(err error) {
 	l.hold(false)
 }
 
-// hold delays the results until it is called with false.
+// hold(true) delays the results of proposals until hold(false) is called.
 func (l *slowLog) hold(on bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -422,7 +421,7 @@ func newQueue(t *testing.T, s queue.Settings) *rig {
 	return r
 }
 
-// overflowingAt returns the settings of a queue that dead-letters its oldest messages above a length.
+// overflowingAt returns settings that dead-letter the oldest messages when the queue exceeds length.
 func overflowingAt(length int64) queue.Settings {
 	s := withDLX
 	s.MaxLength = limit(length)

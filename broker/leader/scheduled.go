@@ -25,8 +25,8 @@ type SchedulePage struct {
 
 // ScheduleChange cancels or reschedules messages.
 type ScheduleChange struct {
-	// MessageID selects the messages with that ID whose numbers are in Numbers. If it is empty, only the message
-	// with the number Numbers.First is selected.
+	// MessageID selects the messages with this ID within the range Numbers. If MessageID is empty, only message Numbers.First
+	// is selected.
 	MessageID string
 	Numbers   queue.Range
 	Cancel    bool
@@ -75,7 +75,7 @@ func (e *Engine) ListScheduled(ctx context.Context, id queue.ID, query ScheduleQ
 			return page, err
 		}
 		if ok {
-			m = message.Converted(&m) // before the body is cut
+			m = message.Converted(&m) // convert before truncating the body
 			b := Browsed{Item: queue.Item{Deadline: time.UnixMilli(it.Due)}, Number: it.Number, BodyBytes: len(m.Body)}
 			m.Body = m.Body[:min(query.Bytes, len(m.Body))]
 			b.Message = schedule.Detached(m)
@@ -86,8 +86,8 @@ func (e *Engine) ListScheduled(ctx context.Context, id queue.ID, query ScheduleQ
 	return page, nil
 }
 
-// ChangeScheduled cancels or reschedules up to MaxOperated messages. The caller repeats it for the numbers that are
-// left. A message that was released first is not counted, so a canceled message is never delivered.
+// ChangeScheduled cancels or reschedules up to MaxOperated messages. Call it again for the remaining range. Messages that
+// were already released are not counted, so a message reported as canceled is never delivered.
 func (e *Engine) ChangeScheduled(ctx context.Context, id queue.ID, c ScheduleChange) (ScheduleChanged, error) {
 	source, err := e.scheduleOf(ctx, id)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Random clients, delayed commits and leader changes run against an oracle that knows only who holds which message.
+// Random clients, delayed commits and leader changes are checked by an oracle that tracks only each message's holder.
 func TestGroupsAndFiltersAgainstAnOracle(t *testing.T) {
 	seeds := uint64(200)
 	if testing.Short() {
@@ -107,7 +107,7 @@ func (o *oracle) number() uint64 {
 
 func (o *oracle) run(steps int) {
 	for range steps {
-		// A limit makes deliveries wait for commits, and the oracle cannot follow a requeue that crosses one.
+		// With a length limit, deliveries wait for commits. The oracle cannot model a requeue that races with such a wait.
 		if o.rng.IntN(15) > 0 || o.settings.MaxLength.Set {
 			o.step()
 			o.check()
@@ -170,7 +170,7 @@ func (o *oracle) step() {
 	case n < 80 && len(held) > 0:
 		o.settle(c, held[o.rng.IntN(len(held))], leader.Requeue)
 	case n < 84 && len(held) > 0:
-		o.exact = o.exact && !o.filters // a consumer without a filter flags it if it is out of order
+		o.exact = o.exact && !o.filters // unfiltered consumers get out-of-order messages as redelivered
 		o.settle(c, held[len(held)-1], leader.Unseen)
 	case n < 84 || o.holding:
 	case n < 87 && c != nil:
@@ -261,7 +261,7 @@ func (o *oracle) forget(c *oracleClient) {
 	delete(o.clients, c.id)
 }
 
-// resume attaches an edge, with all that its clients hold.
+// resume attaches an edge and reports all of its clients' unacknowledged messages.
 func (o *oracle) resume(edge int) {
 	at, err := o.engine.Attach(leader.EdgeID{Node: fmt.Sprint(edge), Epoch: 1}, o)
 	if err != nil {
@@ -280,7 +280,7 @@ func (o *oracle) resume(edge int) {
 	request(o.t, at, leader.Resumed{})
 }
 
-// failOver starts a new leader. Half of the time, edge 0 fails with the old one.
+// failOver starts a new leader. Half of the time, edge 0 fails together with the old leader.
 func (o *oracle) failOver() {
 	o.exact = false
 	if o.rng.IntN(2) == 0 {
@@ -359,7 +359,7 @@ func (o *oracle) check() {
 
 func position(seq uint64, m *oracleMessage) uint64 { return uint64(9-m.priority)<<32 | seq }
 
-// refusal says why c must not get seq now.
+// refusal returns the reason why message seq must not be delivered to c now.
 func (o *oracle) refusal(c *oracleClient, seq uint64) string {
 	m := o.messages[seq]
 	if c.selects != 0 && c.selects != m.key {

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Revise is Configure for settings with a revision. When it returns, the queue has those settings or newer ones.
+// Revise is like Configure, but for settings with a revision. On return, the queue has these settings or newer ones.
 func (e *Engine) Revise(ctx context.Context, c queue.Revise) error {
 	return e.exec(ctx, func(done func()) {
 		// Suspend removals until this command commits. A removal caused by the old settings would be applied under the
@@ -27,8 +27,8 @@ func (e *Engine) Revise(ctx context.Context, c queue.Revise) error {
 	})
 }
 
-// settingsPatience is how long a new leader withholds the deliveries of a queue with a TTL while it cannot verify its
-// settings. It is bounded so that queues can be drained while the meta group has no leader.
+// settingsPatience is how long a new leader pauses deliveries from a queue with a TTL while the queue's settings are
+// unverified. The pause is bounded so that queues can be drained while the meta group has no leader.
 const settingsPatience = 5 * time.Second
 
 // settingsCheck keeps a new leader from discarding messages under a policy that was removed while the group had no
@@ -41,7 +41,7 @@ type settingsCheck struct {
 
 func (c *settingsCheck) pending() bool { return c.verified != nil }
 
-// withholds reports whether a queue must not be served yet. That keeps its order if its TTL was removed.
+// withholds reports whether a queue's deliveries must wait. Waiting preserves message order if the TTL was removed.
 func (c *settingsCheck) withholds(s *queue.Settings) bool {
 	return c.pending() && s.MessageTTL.Set && time.Now().Before(c.deadline)
 }

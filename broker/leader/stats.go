@@ -50,7 +50,7 @@ type Figures struct {
 // GroupStats are the statistics of a queue with message groups.
 type GroupStats struct {
 	GroupKey  queue.GroupKey // "" if the queue has no groups
-	KeysOwned uint64         // keys of which a consumer holds messages
+	KeysOwned uint64         // keys with unacknowledged messages
 	// KeyWaiting counts the ready messages that were passed over because their key was busy. The leader looks ahead
 	// only while a consumer has credit, so there may be more.
 	KeyWaiting uint64
@@ -146,8 +146,8 @@ func (t *statistics) oldest(sq *queue.Queue, scanLimit int) (ready, unacked time
 	return ready, unacked
 }
 
-// How many messages are scanned to find the oldest ready and the oldest unacknowledged one, when
-// specific queues are requested and when all are.
+// Limits on the number of messages scanned to find the oldest ready and oldest unacknowledged message. One applies to
+// requests for specific queues, the other to requests for all queues.
 const (
 	oldestScanLimit    = 4096
 	oldestScanLimitAll = 64
@@ -245,7 +245,7 @@ func inspect[T any](ctx context.Context, e *Engine, exact []queue.ID, read func(
 	}
 }
 
-// settling brings queues up to date, and reports whether one with a length limit has settlements in flight.
+// settling updates the queues and reports whether any length-limited queue among them has settlements in flight.
 func (e *Engine) settling(ids []queue.ID) (cutting bool) {
 	for _, id := range ids {
 		if q := e.queues[id]; q != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// reader is a stream's consumer.
+// reader returns the options of a stream consumer.
 func reader(messages int, start leader.Start) leader.Consumer {
 	c := consumer(messages)
 	c.Start = start
@@ -123,7 +123,7 @@ func TestReaderResumesAtANewLeader(t *testing.T) {
 	})
 }
 
-// A publish may create the queue before its settings arrive. The reader's start position identifies it as a stream.
+// A publish may create a queue before its settings arrive. A consumer's start position then shows that it is a stream.
 func TestStreamIsReadableBeforeItIsConfigured(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStream(t, queue.Settings{})

@@ -17,7 +17,7 @@ type sub struct {
 	q        *queueRuntime
 	list     []Delivery // the next Deliveries event
 	deferred int        // the number of events with deliveries that wait for a commit
-	fresh    bool       // it subscribed during the takeover, so it must yield to a resumed exclusive consumer
+	fresh    bool       // subscribed during the takeover, so a resumed exclusive consumer takes precedence
 }
 
 func newSub(at *attachment, id uint64, q *queueRuntime, c Consumer, active bool) *sub {
@@ -138,9 +138,9 @@ func (s *sub) count(list []Delivery, event, noAckEvent stats.Event, noAck bool) 
 	}
 }
 
-// awaitsCommit reports whether deliveries to s must wait for a commit. For a no-ack consumer, that is the commit of
-// the settlement, which makes delivery at most once. For a queue that reports its unacknowledged totals, it is the
-// commit of the report, which must precede later publishes. A delivery never overtakes one that is waiting.
+// awaitsCommit reports whether deliveries to s must wait for a commit. No-ack deliveries wait for their settlement to commit,
+// which makes them at-most-once. If the queue reports its unacknowledged totals, deliveries wait for that report, which must
+// commit before later publishes. A delivery never overtakes a waiting delivery.
 func (s *sub) awaitsCommit() bool {
 	return s.NoAck || s.q.msgs.ReportsUnacked() || s.deferred > 0 || s.q.dispatch.AwaitsCommit()
 }
@@ -156,8 +156,8 @@ func (s *sub) deliver(event Event) {
 	c.events = append(c.events, deferred{s.at, event, s})
 }
 
-// sendDeferred sends deliveries whose commit has arrived. The commit may be old, for example after a pause of the
-// process, so deliveries that need an acknowledgement need the lease once more.
+// sendDeferred sends deliveries that were waiting for a commit. It rechecks the lease if they need an acknowledgement,
+// because time may have passed since the commit, for example if the process was paused.
 func (s *sub) sendDeferred(event Event) {
 	withheld := s.Withheld
 	s.deferred--
@@ -173,7 +173,7 @@ func (s *sub) sendDeferred(event Event) {
 		return
 	}
 	if s.at.subs[s.id] != s {
-		return // it was released, which requeued its messages
+		return // s was released, and its messages were requeued
 	}
 	switch event := event.(type) {
 	case Deliveries:

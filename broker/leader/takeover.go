@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// takeover is the state of the start of a term, during which the edges report their consumers and deliveries.
+// takeover tracks the first phase of a leader's term, in which the edges report their consumers and deliveries.
 type takeover struct {
 	serving     bool                // the takeover has ended
 	pending     map[EdgeID]bool     // the edges that must still resume; true once they have responded to Announce
@@ -17,8 +17,8 @@ type takeover struct {
 	lastAtStart map[queue.ID]uint64 // each queue's last sequence number at the start, if its mark was higher
 }
 
-// takeOver asks every edge for its unacknowledged messages before anything is delivered. A message from an earlier
-// leader must not go to a second consumer while the first can still settle it.
+// takeOver asks every edge for its unacknowledged messages before anything is delivered. A message delivered by an earlier
+// leader must not go to a second consumer while the first consumer can still settle it.
 func (e *Engine) takeOver(ctx context.Context) {
 	e.startBusyQueues()
 	e.txs.Start(ctx)
@@ -60,8 +60,8 @@ func (e *Engine) limitTakeover() {
 	e.loop.At(&check, began.Add(takeoverPoll))
 }
 
-// startBusyQueues starts the queues that may have work to do without consumers. It also fills lastAtStart: an earlier
-// leader cannot have delivered reserved numbers that had no message yet.
+// startBusyQueues starts the queues that may have work to do even without consumers. It also records lastAtStart, because an
+// earlier leader cannot have delivered messages published after that point, even if it reserved their numbers.
 func (e *Engine) startBusyQueues() {
 	var list []*queueRuntime
 	e.cfg.Log.Locked(func(s *queue.State) {

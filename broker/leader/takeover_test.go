@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// A new leader does not redeliver the messages that a live edge holds. It flags those that its predecessor may have
-// delivered.
+// A new leader does not redeliver messages held by a live edge. It sets the redelivered flag on messages that the previous
+// leader may have delivered.
 func TestTakeoverWaitsForEdges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -96,7 +96,7 @@ func TestTakeoverGrace(t *testing.T) {
 	})
 }
 
-// Messages that were lost with a broken stream are delivered again, without the flag.
+// Messages lost in a broken stream are sent again, without the redelivered flag.
 func TestReattachToTheSameLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -124,7 +124,7 @@ func TestEdgeThatStaysAwayIsReleased(t *testing.T) {
 	})
 }
 
-// A detached edge gets no messages. No-ack deliveries would be lost, and other consumers could take the rest.
+// A detached edge gets no messages: no-ack deliveries would be lost, and other deliveries can go to other consumers.
 func TestDetachedEdgeGetsNoDeliveries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
@@ -200,7 +200,7 @@ func TestResumeDoesNotClaimALostRedelivery(t *testing.T) {
 	})
 }
 
-// A repeated requeue also counts once if an earlier leader delivered the message, and after the edge's grace period.
+// A resent requeue counts only once, even after a leader change or after the edge's grace period.
 func TestRepeatedRequeueCountsOnceAtANewLeader(t *testing.T) {
 	for name, away := range map[string]time.Duration{"for a moment": 0, "for long": time.Minute} {
 		subtest(t, name, func(t *testing.T) {
@@ -234,8 +234,8 @@ func TestRepeatedRequeueCountsOnceAtANewLeader(t *testing.T) {
 	}
 }
 
-// One edge has an unconfirmed requeue of a message that another edge now holds. Both list it at the next leader. The
-// current holder keeps it, although it resumes last.
+// One edge has an unconfirmed requeue of a message that another edge now holds. Both report the message to the next leader.
+// The current holder keeps the message despite resuming last.
 func TestResumingAStaleDeliveryDoesNotClaimTheMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})

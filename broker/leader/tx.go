@@ -14,11 +14,11 @@ import (
 var (
 	// ErrTxUnknown means that the outcome of a transaction is unknown. It is either fully committed or not at all.
 	ErrTxUnknown = errors.New("transaction outcome unknown")
-	// ErrTxUnfinished means that a transaction is committed, but some queues have not applied it yet. They will.
+	// ErrTxUnfinished means that a transaction is committed, but some queues will only apply it later.
 	ErrTxUnfinished = errors.New("transaction committed, but not yet visible in every queue")
 )
 
-// TxAbortedError means that nothing of a transaction was committed, and that nothing will be.
+// TxAbortedError means that no part of a transaction was committed or ever will be.
 type TxAbortedError struct{ queue.TxRefusal }
 
 func (e *TxAbortedError) Error() string {
@@ -42,15 +42,15 @@ type TxPeers interface {
 // TxRequest is one step of a transaction for one log.
 type TxRequest struct {
 	Command queue.Tx
-	// Messages are those of a TxCommit or a TxPrepare, from queue.Builder.SealCarried. Nil if there are none.
+	// Messages holds the messages of a TxCommit or TxPrepare, as encoded by queue.Builder.SealCarried. It may be nil.
 	Messages []byte
 	// From is the edge that holds the deliveries in Command.Settlements.
 	From EdgeID
 }
 
-// pausingLog is a Log in which a backup can delay the decisions of transactions.
+// pausingLog is a Log that lets a backup pause transaction commit decisions.
 type pausingLog interface {
-	// AwaitDecisionPause returns when transactions with several parts may be committed.
+	// AwaitDecisionPause blocks until multi-part transactions are allowed to commit.
 	AwaitDecisionPause(ctx context.Context) error
 }
 

@@ -45,7 +45,7 @@ func TestUnusedQueueExpires(t *testing.T) {
 		r.wantExpired("while there is a consumer", 0)
 		request(t, at, leader.Cancel{Sub: 1})
 		time.Sleep(5 * time.Second)
-		if _, err := r.engine.Observe(t.Context(), q1); err != nil { // does not count as use
+		if _, err := r.engine.Observe(t.Context(), q1); err != nil { // does not mark the queue as used
 			t.Fatal(err)
 		}
 		time.Sleep(4900 * time.Millisecond)
@@ -86,7 +86,7 @@ func TestDeclareCancelsAPendingQueueExpiry(t *testing.T) {
 	})
 }
 
-// The definition may be deleted long after the seal, even under another leader.
+// A queue's definition may be deleted long after the queue is sealed, even after a leader change.
 func TestAnExpiredQueueRefusesDeclaresWhileItIsSealed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{Expires: limit(10_000)})
@@ -133,7 +133,7 @@ func TestUnusedQueueExpiresAfterATakeover(t *testing.T) {
 	})
 }
 
-// The end of the last consumer is reported even if it coincides with a leader change.
+// The loss of the last consumer is reported even if it coincides with a leader change.
 func TestUnusedQueueIsReportedAfterATakeover(t *testing.T) {
 	ends := map[string]func(*rig){
 		"cancelled on the way": func(r *rig) {

@@ -2,5 +2,5 @@
 
 package level
 
-// Known is the highest level that this build knows. This build exists only to test upgrades.
+// Known is the highest level that this build supports. This build exists only to test upgrades.
 const Known = Trial

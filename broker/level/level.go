@@ -29,7 +29,7 @@ const Fourth = 4
 // Trial is the level after the newest real one. Only a build with the tag nextlevel supports it.
 const Trial = Fourth + 1
 
-// Require refuses a feature while the cluster is below the level that introduces it.
+// Require returns an error if the cluster's level is lower than the level that the feature needs.
 func Require(feature string, needed, cluster uint64) error {
 	if cluster >= needed {
 		return nil
@@ -41,7 +41,7 @@ func Require(feature string, needed, cluster uint64) error {
 // it.
 var ErrUnknown = errors.New("upgrade this node to a newer version")
 
-// Check returns ErrUnknown if written is above known. what names the data in the error message.
+// Check returns ErrUnknown if written > known. The what argument describes the data in the error message.
 func Check(what string, written, known uint64) error {
 	if written <= known {
 		return nil

@@ -16,8 +16,8 @@ import (
 // Conn is a client connection whose PROXY header and TLS handshake are complete. It holds a
 // handshake slot until LoggedIn or EndHandshake is called. Its methods are safe for concurrent use.
 type Conn struct {
-	// Conn is the accepted socket itself if there is no layer on top of it. Pass it, not the
-	// outer Conn, to net.Buffers.WriteTo to get vectored writes.
+	// The embedded Conn is the raw socket unless a layer such as TLS wraps it. To get vectored writes, pass this field to
+	// net.Buffers.WriteTo instead of the enclosing struct.
 	net.Conn
 	TLS         *tls.ConnectionState // nil without TLS
 	AcceptedAt  time.Time
@@ -55,8 +55,8 @@ func (c *Conn) BeginPenalty() (end func()) { return c.slot.beginPenalty() }
 
 const connectionFailed = "client connection failed"
 
-// LogFailure logs why the client did not get connected. A refusal is a rate-limited warning.
-// attrs are further log attributes, such as the name that the client gave itself.
+// LogFailure logs why the client failed to connect. Refusals are logged as rate-limited warnings. attrs holds extra log
+// attributes, such as the client-provided name.
 func (c *Conn) LogFailure(err error, refused bool, attrs ...any) {
 	c.server.logFailure(err, refused, slices.Concat([]any{"connection", c.name()}, attrs)...)
 }
@@ -80,8 +80,8 @@ func (c *Conn) name() string { return fmt.Sprintf("%v -> %v", c.RemoteAddr(), c.
 // the client more time to read the last bytes and close its side.
 func (c *Conn) MarkGraceful() { c.graceful.Store(true) }
 
-// DiscardUntil discards input until written is closed, because a client may not read the last
-// frames before its own writes have finished. The connection must not be read during or after the call.
+// DiscardUntil discards input until the written channel is closed, because a client might not read the final frames until its
+// own writes complete. The connection must not be read during or after the call.
 func (c *Conn) DiscardUntil(written <-chan struct{}) {
 	c.server.longLinger.discardUntil(written, c.slot.socket)
 }

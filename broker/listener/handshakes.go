@@ -29,7 +29,7 @@ type handshakeLimiter struct {
 	warnedAt time.Time
 }
 
-// slot is one client's share of the handshakeLimiter.
+// slot is held by a client while it counts against the handshakeLimiter.
 type slot struct {
 	limiter *handshakeLimiter
 	socket  net.Conn
@@ -51,7 +51,7 @@ const (
 	serverTurn turn = true
 )
 
-// fullWarningInterval is the least time between two warnings that all slots are taken.
+// fullWarningInterval is the minimum interval between warnings that all slots are taken.
 const fullWarningInterval = 10 * time.Second
 
 func newHandshakeLimiter(cfg *Config) *handshakeLimiter {
@@ -95,8 +95,8 @@ func (s *slot) setTurn(t turn) {
 	s.since, s.turn = time.Now(), t
 }
 
-// trackedConn makes it the client's turn only during reads. A TLS handshake computes a lot between
-// its reads, which is slow in a reconnect storm and must not count as the client's idle time.
+// trackedConn counts a client as idle only while the server is reading from it. The TLS handshake's computation between reads
+// is slow during a reconnect storm, and must not count as client idle time.
 type trackedConn struct {
 	net.Conn
 	slot *slot // nil after the TLS handshake
@@ -177,10 +177,10 @@ func (s *slot) beginPenalty() (end func()) {
 	}
 }
 
-// evictIdle closes the longest-idle connection of the address that holds the most slots, if it has
-// been idle long enough. It returns how long to wait before the next attempt. No client is evicted
-// while recent logins are at least as many as the idle clients: slots then become free anyway, and
-// unauthenticated clients cannot fake logins.
+// evictIdle finds the address that holds the most slots and closes its longest-idle connection, if that connection has been
+// idle long enough. It returns the delay before the next attempt. It evicts nothing while there are at least as many recent
+// logins as idle clients, because slots are then being freed anyway. Unauthenticated clients cannot exploit this rule, since
+// they cannot fake logins.
 func (l *handshakeLimiter) evictIdle() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -238,7 +238,7 @@ func hasUnreadInput(socket net.Conn) (unread bool) {
 	return unread && err == nil
 }
 
-// addressKey identifies the addresses that one client controls: an IPv4 address or an IPv6 /64.
+// addressKey returns the key for per-address limits: an IPv4 address, or an IPv6 /64, which one client may control.
 func addressKey(a net.Addr) string {
 	p, err := netip.ParseAddrPort(a.String())
 	if err != nil {

@@ -26,7 +26,7 @@ func socketPair(t *testing.T) (client, server net.Conn) {
 	return client, server
 }
 
-// A client is not evicted while this node has yet to serve it or to read its input.
+// A client is not evicted while it waits for the node to respond or to read its input.
 func TestClientThatWaitsForTheServerKeepsItsSlot(t *testing.T) {
 	l := newHandshakeLimiter(&Config{MaxHandshakes: 1, HandshakeTimeout: 4 * time.Millisecond, Logger: slog.New(slog.DiscardHandler)})
 	client, served := socketPair(t)

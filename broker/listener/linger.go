@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// linger closes sockets without a TCP reset. The kernel resets a socket that is closed with unread
-// input, or that receives more afterward. The client's writes then fail, and it may lose the last
-// frames that it was sent. So the socket is half-closed first, and its input is discarded until the
-// client closes too. A lingering socket counts against no connection or handshake limit.
+// linger closes sockets without a TCP reset. The kernel sends a reset if a closed socket has unread input or receives more.
+// The client's writes then fail, and the client may lose the server's final frames. To avoid that, linger half-closes the
+// socket and discards input until the client closes too. Lingering sockets do not count against the connection or handshake
+// limits.
 type linger struct {
 	slots   chan struct{} // when all are taken, a socket is closed at once
 	timeout time.Duration
@@ -22,8 +22,8 @@ type linger struct {
 // lingerAtShutdown is how much longer a socket may linger once the server stops.
 const lingerAtShutdown = 200 * time.Millisecond
 
-// newLingers returns the limits for logged-in connections that end gracefully, and for all other sockets.
-// The slots stay well within the file descriptors that a node keeps spare.
+// newLingers returns one linger for logged-in connections that end gracefully, and one for all other sockets. Together they
+// use far fewer file descriptors than a node keeps in reserve.
 func newLingers(cfg *Config) (graceful, other *linger) {
 	return &linger{make(chan struct{}, min(512, 1+cfg.MaxConnections/4)), 10 * time.Second, 128 << 20},
 		&linger{make(chan struct{}, min(64, 1+cfg.MaxHandshakes/4)), time.Second, 1 << 20}
@@ -56,8 +56,8 @@ func (l *linger) close(ctx context.Context, client, socket net.Conn) {
 // The socket is closed in each case, so the reason does not matter.
 func (l *linger) discard(socket net.Conn) { io.CopyN(io.Discard, socket, l.bytes) }
 
-// discardUntil discards input until the last frames are written. A client may not read them before
-// its own writes have finished.
+// discardUntil discards input until the final frames are written. A client might not read those frames until its own writes
+// complete.
 func (l *linger) discardUntil(written <-chan struct{}, socket net.Conn) {
 	var discarding sync.WaitGroup
 	if socket.SetReadDeadline(time.Time{}) == nil {

@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// WrongProtocol returns an error that names the client's protocol if the first bytes of a connection
-// belong to a known protocol other than served, which is "AMQP", "MQTT" or "STOMP". Otherwise it returns nil.
+// WrongProtocol returns an error naming the client's protocol if a connection's first bytes belong to a known protocol that
+// the port does not serve. The served argument is "AMQP", "MQTT" or "STOMP".
 func WrongProtocol(first []byte, served string) error {
 	switch spoken := protocolOf(first); spoken {
 	case "", served:

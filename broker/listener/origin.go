@@ -19,8 +19,8 @@ const (
 	originNotLoopback // allowed, but not as a user who is restricted to loopback connections
 )
 
-// checkOrigin decides on the Origin header of a request for host. Only browsers send the header.
-// A shared port is stricter than a dedicated one, because its operator did not open it for web pages.
+// checkOrigin returns the access granted to a request for host, based on its Origin header, which only browsers send. The
+// rules are stricter on a shared port, because the operator did not open that port for web pages.
 func checkOrigin(allowList []string, origin, host string, sharedPort bool) originAccess {
 	listed := slices.ContainsFunc(allowList, func(pattern string) bool { return matchOrigin(pattern, origin) })
 	if origin == "" || listed || (!sharedPort && len(allowList) == 0) {
@@ -35,7 +35,7 @@ func checkOrigin(allowList []string, origin, host string, sharedPort bool) origi
 	case !strings.EqualFold(page.Host, host):
 		return originRefused
 	}
-	// Any site can make its own name resolve to 127.0.0.1 (DNS rebinding), and is then the same origin.
+	// Any site can make its own name resolve to 127.0.0.1 (DNS rebinding) and so pass the same-origin check.
 	if _, err := netip.ParseAddr(page.Hostname()); err != nil {
 		return originNotLoopback
 	}
@@ -52,7 +52,7 @@ func matchOrigin(pattern, origin string) bool {
 	return pattern == "*" || strings.EqualFold(pattern, origin)
 }
 
-// validateOrigin rejects an entry of an allow-list that no Origin header can match.
+// validateOrigin rejects an allow-list entry if it can never match an Origin header.
 func validateOrigin(pattern string) error {
 	if pattern == "*" || pattern == "null" || pattern == "file://" {
 		return nil

@@ -32,7 +32,7 @@ func (p *ProxyProtocol) expects(nc net.Conn) bool {
 	return err == nil && slices.ContainsFunc(p.Sources, func(prefix netip.Prefix) bool { return prefix.Contains(source.Addr().Unmap()) })
 }
 
-// proxied is a connection from a proxy that reports the addresses in the PROXY header.
+// proxied wraps a connection from a proxy. It reports the addresses given in the PROXY header.
 type proxied struct {
 	net.Conn
 	remote, local net.Addr
@@ -41,7 +41,7 @@ type proxied struct {
 func (p *proxied) RemoteAddr() net.Addr { return p.remote }
 func (p *proxied) LocalAddr() net.Addr  { return p.local }
 
-// behindProxy reads the PROXY header, and no byte beyond it.
+// behindProxy reads the PROXY header without consuming any of the following bytes.
 func behindProxy(nc net.Conn, timeout time.Duration) (net.Conn, error) {
 	if err := nc.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		return nil, err
@@ -58,9 +58,8 @@ func behindProxy(nc net.Conn, timeout time.Duration) (net.Conn, error) {
 	return &proxied{nc, h.client, h.server}, nil
 }
 
-// unknownAddr is the address of a client that the proxy does not identify, or that is on a remote
-// proxy's own loopback interface (see also originNotLoopback). It never counts as a loopback
-// address, even if the peer is local.
+// unknownAddr stands in for a client's address if the proxy does not report one, or if a remote proxy reports a loopback
+// address (see also originNotLoopback). An unknownAddr never counts as loopback, even if the peer is local.
 type unknownAddr struct{ peer string }
 
 func isLoopback(a net.Addr) bool {

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// header2 is a version 2 header whose bytes after the signature are given in hexadecimal.
+// header2 returns a version 2 header: the signature followed by the hex-decoded text.
 func header2(t testing.TB, text string) string {
 	b, err := hex.DecodeString(strings.ReplaceAll(text, " ", ""))
 	if err != nil {

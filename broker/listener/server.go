@@ -1,8 +1,7 @@
-// Package listener accepts client connections for every protocol. It handles what comes before
-// and after a protocol: the PROXY header, TLS, WebSocket, the limits that apply before login, and
-// closing a socket without a TCP reset.
+// Package listener accepts client connections for every protocol. It handles connection setup and teardown: the PROXY header,
+// TLS, WebSocket, the limits that apply before login, and closing a socket without a TCP reset.
 //
-// It knows no messaging protocol. Unauthenticated clients cannot lock out other clients.
+// It is independent of the messaging protocols. Unauthenticated clients cannot lock out other clients.
 package listener
 
 import (
@@ -18,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// Endpoint is a listening socket and the layers that its clients use.
+// Endpoint is a listening socket and the layers, such as TLS, that wrap its connections.
 type Endpoint struct {
 	Listener net.Listener
 	TLS      *tls.Config // nil: plain TCP

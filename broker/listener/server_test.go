@@ -39,7 +39,7 @@ func dial(t *testing.T, addr net.Addr) net.Conn {
 	return c
 }
 
-// With a single handshake slot, the second client is served only if the panic released it.
+// There is only one handshake slot, so the second client is served only if the slot is released after the panic.
 func TestServeSurvivesAPanicAndStopsWhenAListenerFails(t *testing.T) {
 	plain, proxied := listenLoopback(t), listenLoopback(t)
 	handle := func(ctx context.Context, c *Conn) {

@@ -1,4 +1,4 @@
 package listener
 
-// readable is never called on Windows, where only warrenctl is built. It imports this package for its types.
+// readable is never called on Windows. Only warrenctl is built there, and it imports this package just for its types.
 func readable(uintptr) bool { return false }

@@ -72,10 +72,10 @@ func closeAll(open []net.Listener) (errs error) {
 	return errs
 }
 
-// Addr returns the first address, also while the listener is suspended.
+// Addr returns the first address, even while the listener is suspended.
 func (s *Suspendable) Addr() net.Addr { return s.first }
 
-// Addrs returns all addresses, also while the listener is suspended.
+// Addrs returns all addresses, even while the listener is suspended.
 func (s *Suspendable) Addrs() []net.Addr { return s.addrs }
 
 // Accept blocks while the listener is suspended.

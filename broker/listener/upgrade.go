@@ -35,7 +35,7 @@ func (r *refusal) Error() string {
 	return fmt.Sprintf("WebSocket upgrade refused with status %d: %s", r.status, r.text)
 }
 
-// isWarning reports whether a valid WebSocket client was refused, which its operator should know.
+// isWarning reports whether the refusal should be logged as a warning, because it hit a valid WebSocket client.
 func (r *refusal) isWarning() bool {
 	return r.status == http.StatusForbidden || r.status >= http.StatusInternalServerError
 }

@@ -35,10 +35,10 @@ type WebSocketOptions struct {
 	// or "*". A dedicated port accepts every page if the list is empty. A shared port accepts the
 	// list, its own origin and localhost. Requests without an Origin header are always accepted.
 	Origins        []string
-	OriginsSetting string // the name by which errors refer to Origins
+	OriginsSetting string // name of the Origins setting, for error messages
 
 	Header    http.Header  // added to every HTTP response
-	Available func() error // an error refuses new connections with status 503; nil: always available
+	Available func() error // optional; if it fails, new connections get status 503
 }
 
 // Validate reports every invalid value.
@@ -73,15 +73,15 @@ type WebSocket struct {
 	stopped  chan struct{} // closed when Serve stops accepting
 }
 
-// hijacked is a connection of a shared port whose upgrade request has not been answered yet.
+// hijacked is a connection taken over from a shared port. Its upgrade request has not been answered yet.
 type hijacked struct {
 	conn    *Conn
 	upgrade upgrade
 }
 
 const (
-	// maxWaitingUpgrades limits the connections of shared ports that wait for a handshake slot.
-	// They have left the HTTP server's limit, so that they cannot lock out its other clients.
+	// maxWaitingUpgrades limits how many shared-port connections may wait for a handshake slot. They no longer count against
+	// the HTTP server's connection limit, so they cannot lock out other HTTP clients.
 	maxWaitingUpgrades = 256
 	// maxRequestBytes limits the upgrade request on a dedicated port.
 	maxRequestBytes = 64 << 10
@@ -101,8 +101,8 @@ func (s *Server) NewWebSocket(handle Handler, opts WebSocketOptions) (*WebSocket
 	return &WebSocket{server: s, handle: handle, opts: opts, hijacked: make(chan hijacked), stopped: make(chan struct{})}, nil
 }
 
-// Serve is like Server.Serve for the dedicated ports, of which there may be none. It also runs the
-// connections that ServeHTTP accepts. It may be called only once.
+// Serve is like Server.Serve for the dedicated ports, if any. It also serves the connections accepted by ServeHTTP. It may be
+// called only once.
 func (w *WebSocket) Serve(ctx context.Context, endpoints ...Endpoint) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
@@ -143,7 +143,7 @@ func (w *WebSocket) upgradeDedicated(ctx context.Context, c *Conn) bool {
 	case networkError, errors.Is(err, io.EOF):
 		c.LogFailure(fmt.Errorf("read the WebSocket upgrade request: %w", err), false)
 		return false
-	case err != nil: // err is not repeated, because it may quote credentials
+	case err != nil: // omit err, because it may contain credentials
 		return w.refuse(c, &refusal{http.StatusBadRequest, "malformed HTTP request; this port accepts only WebSocket clients"})
 	case r.URL.Path != w.opts.Path:
 		return w.refuse(c, &refusal{http.StatusNotFound, "the WebSocket endpoint of this port is " + w.opts.Path})
@@ -181,7 +181,7 @@ func (w *WebSocket) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	http.Error(rw, refused.text, refused.status)
 }
 
-// hijack passes the request's connection to Serve, together with the caller's share of waitingUpgrades.
+// hijack passes the request's connection to Serve, along with the caller's slot in waitingUpgrades.
 func (w *WebSocket) hijack(rw http.ResponseWriter, r *http.Request, u upgrade) *refusal {
 	nc, input, err := http.NewResponseController(rw).Hijack()
 	if err != nil {

@@ -66,7 +66,7 @@ func newWSRig(t *testing.T, cfg Config, opts WebSocketOptions, handle Handler) *
 	}}
 }
 
-// upgradeRequest has the key of the example in RFC 6455, section 1.3.
+// upgradeRequest returns a request that uses the example key from RFC 6455, section 1.3.
 func upgradeRequest(headers ...string) string {
 	return "GET /ws?x=1 HTTP/1.1\r\nHost: mq\r\nConnection: keep-alive, Upgrade\r\nUpgrade: WebSocket\r\nSec-WebSocket-Version: 13\r\n" +
 		"Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n" + strings.Join(append(headers, "\r\n"), "\r\n")
@@ -116,7 +116,7 @@ func (c *wsClient) expectClose(payload string) {
 	c.Close()
 }
 
-// echo logs the client in, returns its input, and says goodbye when the input or ctx ends.
+// echo logs the client in, echoes its input, and writes a final message when the input ends or ctx is done.
 func echo(ctx context.Context, c *Conn) {
 	c.LoggedIn()
 	defer context.AfterFunc(ctx, func() { c.SetReadDeadline(time.Unix(1, 0)) })()
@@ -155,7 +155,7 @@ func TestWebSocketOnEveryKindOfPort(t *testing.T) {
 	}
 }
 
-// The shared ports allow one HTTP connection, so the later clients show that an upgraded connection has left that limit.
+// Shared ports allow one HTTP connection, so later clients can connect only if upgraded connections no longer count.
 func TestWebSocketsEndWithServe(t *testing.T) {
 	rig := newWSRig(t, Config{}, WebSocketOptions{}, echo)
 	var clients []*wsClient

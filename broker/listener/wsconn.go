@@ -15,8 +15,8 @@ import (
 const (
 	closeTimeout = 5 * time.Second  // for writing a close frame or an HTTP response
 	pongTimeout  = 30 * time.Second // for writing pongs
-	// maxPongBytes limits the pongs that wait to be written. Beyond it the older ones are dropped,
-	// which RFC 6455 allows in section 5.5.3.
+	// maxPongBytes limits the size of the queued pongs. Above the limit, older pongs are dropped, as RFC 6455, section 5.5.3
+	// allows.
 	maxPongBytes = 2 << 10
 	// coalesceBytes is how much of a payload is copied, to be written together with its header.
 	coalesceBytes = 16<<10 - ws.MaxHeaderSize
@@ -131,7 +131,7 @@ func (c *wsConn) SetDeadline(t time.Time) error {
 	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
 }
 
-// Write sends p as one message. Browsers drop a connection that sends invalid UTF-8 as text.
+// Write sends p as one message. It never sends invalid UTF-8 as text, because browsers would drop the connection.
 func (c *wsConn) Write(p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
@@ -169,7 +169,7 @@ func (c *wsConn) writeRaw(b []byte) {
 	}
 }
 
-// queuePong answers a ping from another goroutine, because a write may block for a long time.
+// queuePong queues a pong for another goroutine to send, because the write may block for a long time.
 func (c *wsConn) queuePong(payload []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -181,8 +181,8 @@ func (c *wsConn) queuePong(payload []byte) {
 	c.pongs = append(c.pongs, ws.MustCompileFrame(ws.NewPongFrame(payload))...)
 }
 
-// sendPongs uses its own deadline, because the one of the handler's last write may have passed.
-// If it fails, the next Write returns the error.
+// sendPongs sets its own write deadline, because the handler's last deadline may have passed. If sending fails, the next
+// Write returns the error.
 func (c *wsConn) sendPongs() {
 	c.writeMu.Lock()
 	defer c.writeMu.Unlock()
@@ -190,7 +190,7 @@ func (c *wsConn) sendPongs() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.closing {
-		c.Conn.SetWriteDeadline(c.writeDeadline) // fails only on a closed socket, as every write then does
+		c.Conn.SetWriteDeadline(c.writeDeadline) // fails only if the socket is closed, and then writes fail too
 	}
 }
 
@@ -225,7 +225,7 @@ func (c *wsConn) beginClose() []byte {
 	return ws.NewCloseFrameBody(c.closeStatus, "")
 }
 
-// writeClose requires writeMu. Nothing is written after it.
+// writeClose writes the close frame, which is always the last frame. The caller holds writeMu.
 func (c *wsConn) writeClose(payload []byte) {
 	c.writeRaw(c.takePongs())
 	c.writeFrame(ws.OpClose, payload)

@@ -36,7 +36,7 @@ func expectFrame(t *testing.T, r io.Reader, op ws.OpCode, payload string) {
 
 const normalClosure = "\x03\xe8"
 
-// Front ends wake their reader with a deadline in the past, which can hit any byte of a frame.
+// Front ends wake their reader by setting a deadline in the past, so a read can time out anywhere in a frame.
 func TestReadResumesAfterATimeout(t *testing.T) {
 	for _, idleTimeout := range []time.Duration{0, time.Hour} {
 		synctest.Test(t, func(t *testing.T) {

@@ -33,7 +33,7 @@ type wsDecoder struct {
 	partial    []byte // an incomplete UTF-8 sequence at the end of the text so far
 }
 
-// wsClose ends the input. Its status goes into the server's close frame.
+// wsClose describes why the input ended. Its status is sent in the server's close frame.
 type wsClose struct {
 	status ws.StatusCode // 0: the close frame has no payload
 	err    error         // for Read to return: io.EOF if the client sent a close frame
@@ -43,8 +43,8 @@ func violation(status ws.StatusCode, format string, args ...any) *wsClose {
 	return &wsClose{status, fmt.Errorf("WebSocket: "+format, args...)}
 }
 
-// decode consumes all of b, and moves the n bytes of message data in it to its start.
-// It must not be called again after it has returned an end.
+// decode consumes all of b and leaves the decoded message data in b[:n]. It must not be called again after returning a
+// non-nil end.
 func (d *wsDecoder) decode(b []byte) (n int, end *wsClose) {
 	for rest := b; len(rest) > 0; {
 		if !d.inPayload {

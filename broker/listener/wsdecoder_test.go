@@ -22,7 +22,7 @@ type decoded struct {
 	eof         bool
 }
 
-// decodeInChunks feeds in to a copy of d, size bytes at a time.
+// decodeInChunks feeds the input to a copy of d, size bytes at a time.
 func decodeInChunks(d wsDecoder, in string, size int) (out decoded) {
 	d.onPing = func(payload []byte) { out.pings += string(payload) + ";" }
 	var data []byte

@@ -50,7 +50,7 @@ func (s *nodeAPI) adminCommand(o Order, valued bool) api.Handler {
 			value = texts[0]
 			attrs = append(attrs, "value", value)
 		}
-		s.audit.Record(r, string(o), attrs...) // first, because the command may take effect without a response
+		s.audit.Record(r, string(o), attrs...) // record first: the command may take effect even if no response arrives
 		refusal, err := s.sendAdminCommand(r.Context(), p["node"], o, value)
 		switch {
 		case err != nil:
@@ -97,7 +97,7 @@ func (s *nodeAPI) maintainNode(drained bool) api.Handler {
 		if err := s.checkNode(p); err != nil {
 			return err
 		}
-		s.audit.Record(r, what, "node", p["node"]) // first, because the operation is slow and may take effect despite an error
+		s.audit.Record(r, what, "node", p["node"]) // record first: the operation is slow and may take effect despite an error
 		if err := s.nodes.Maintain(r.Context(), p["node"], drained); err != nil {
 			return api.Unavailable(err)
 		}

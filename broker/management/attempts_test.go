@@ -39,7 +39,7 @@ func TestAttemptsToLogInAreCounted(t *testing.T) {
 	})
 }
 
-// A wrong password is delayed. Missing credentials and insufficient permissions are not.
+// The response is delayed for a wrong password, but not for missing credentials or insufficient permissions.
 func TestOnlyAFailedLoginHasAPenalty(t *testing.T) {
 	w := newWorld(t)
 	w.health.MetadataReady = true

@@ -50,7 +50,7 @@ const (
 // backupScope selects the messages of a backup. An empty field selects all.
 type backupScope struct{ vhost, queue string }
 
-// backupContents is what a scope selects from the definitions.
+// backupContents holds the definitions selected by a backupScope.
 type backupContents struct {
 	vhosts  []string
 	queues  []*topology.Queue
@@ -83,7 +83,7 @@ func (scope backupScope) contents(t *topology.Topology) (c backupContents) {
 	return c
 }
 
-// check requires that the virtual host and the queue of a scope exist, so that a typo gives no empty backup.
+// check verifies that the scope's virtual host and queue exist, so that a typo does not produce an empty backup.
 func (scope backupScope) check(c backupContents) error {
 	switch {
 	case scope.vhost != "" && len(c.vhosts) == 0:
@@ -114,7 +114,7 @@ func backupScopeOf(r *http.Request) (scope backupScope, reason string) {
 func (s *backupAPI) getBackup(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	scope, reason := backupScopeOf(r)
 	switch {
-	case api.CallerOf(r.Context()).Watching: // it would keep the whole response in memory
+	case api.CallerOf(r.Context()).Watching: // a watch would buffer the whole response in memory
 		return api.BadRequest("an event stream cannot watch a backup")
 	case reason != "":
 		return api.BadRequest(reason)
@@ -200,8 +200,8 @@ func (s *backupAPI) startBackup(ctx context.Context, scope backupScope) (*starte
 
 func (s *backupAPI) pauses(scope backupScope) bool { return scope.queue == "" && s.cut != nil }
 
-// cutFunc returns how to capture a scope. A single queue needs no pause. The definitions then follow the capture, so
-// that a queue that is deleted meanwhile is absent, rather than defined and empty.
+// cutFunc returns the function that captures a scope. A single queue is captured without a pause, and the definitions are
+// read afterward, so that a concurrently deleted queue is omitted instead of appearing empty.
 func (s *backupAPI) cutFunc(scope backupScope) CutFunc {
 	if s.pauses(scope) {
 		return s.cut
@@ -228,7 +228,7 @@ func (s *backupAPI) awaitDefinitions(ctx context.Context) error {
 	return nil
 }
 
-// writeBackup ends the file with the reason if it cannot complete it.
+// writeBackup writes the backup file. On failure, it appends the error to the incomplete file.
 func (s *backupAPI) writeBackup(out backupResponse, b *startedBackup, scope backupScope) (backup.Totals, error) {
 	w, err := backup.NewWriterVersion(out, b.header, b.progress.format)
 	if err != nil {
@@ -301,7 +301,7 @@ func writeMQTTState(w *backup.Writer, store mqttstate.Store, progress *backupPro
 	return nil
 }
 
-// backupResponse replaces the server's limit on the whole response with a limit on each write.
+// backupResponse replaces the server's timeout for the whole response with a timeout for each write.
 type backupResponse struct {
 	w       http.ResponseWriter
 	control *http.ResponseController

@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// backupProgress records which messages need not be sent again. It must not be newer than the captured queues, or a
-// restored cluster would skip messages that it lacks. It is empty in format 1.
+// backupProgress records which messages need not be sent again. The record must not be newer than the captured queues, or a
+// restored cluster would skip messages that are missing from the backup. It is empty in backup format 1.
 type backupProgress struct {
 	format        uint32
 	checkpoints   []*backup.Checkpoint

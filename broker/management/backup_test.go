@@ -54,7 +54,7 @@ func (w *world) enableBackups() {
 	w.rewire()
 }
 
-// These two routes carry a backup file, so the recorded JSON answers do not cover them.
+// The backup and restore routes transfer a binary file, so the recorded JSON responses do not cover them.
 func TestTheBackupRouteWritesWhatTheRestoreRouteReads(t *testing.T) {
 	w := populatedWorld(t)
 	file := httptest.NewRecorder()

@@ -82,7 +82,7 @@ func TestLoginIsUnavailableUntilUsersAreLoaded(t *testing.T) {
 	}
 }
 
-// As in RabbitMQ, a remote guest learns of the loopback restriction only with the correct password.
+// As in RabbitMQ, a remote login as guest gets the loopback error only if the password is correct.
 func TestRemoteGuestGetsTheLoopbackError(t *testing.T) {
 	w := newWorld(t)
 	w.health.MetadataReady = true
@@ -209,7 +209,7 @@ func TestEveryRouteHidesOtherVHostsFromAMonitoringUser(t *testing.T) {
 	w.steps([]step{{"PUT /api/vhosts/own", 201, ""}, {"PUT /api/federation-upstreams/%2F/p/pause", 204, ""}})
 	w.addUser("outsider", "monitoring policymaker", "own")
 	w.addUser("insider", "monitoring", "/")
-	// The monitoring tag covers these in all virtual hosts.
+	// The monitoring tag grants access to these routes in all virtual hosts.
 	clusterWide := regexp.MustCompile(`^GET /api/(consumers|vhost-limits|health/checks/quorum-queues-without-elected-leaders)/`)
 	for _, r := range w.server.gate.Endpoints() {
 		request := r.Method + " " + examplePath(r) + " " + exampleBody(r)

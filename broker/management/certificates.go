@@ -57,7 +57,8 @@ func (s *healthAPI) certificates(w http.ResponseWriter, _ *http.Request, p api.P
 	return healthy(w)
 }
 
-// expiriesBefore returns the expiry dates before until of a file's certificates, and a reason for each unusable one.
+// expiriesBefore lists the expiry dates of the file's certificates that expire before the given time. For an unusable
+// certificate, it lists the reason instead.
 func expiriesBefore(file string, until time.Time) []string {
 	found := []string{}
 	if file == "" {

@@ -109,7 +109,7 @@ func (w *world) ask(method, path, body string) change {
 	return c
 }
 
-// changesOf sends the example requests of an endpoint to a new world.
+// changesOf sends an endpoint's example requests to a fresh test fixture.
 func changesOf(t *testing.T, r api.Endpoint) (all []change) {
 	w := populatedWorld(t)
 	if strings.HasSuffix(r.Pattern, "/publish") || strings.HasSuffix(r.Pattern, "/get") {

@@ -47,14 +47,14 @@ type ConnectionDetails struct {
 	PeerPort int    `json:"peer_port"`
 }
 
-// channelDetails holds the fields that only the response for a single channel has.
+// channelDetails holds the extra fields that are returned when a single channel is requested.
 type channelDetails struct {
 	ConsumerDetails []Consumer `json:"consumer_details"`
 	Publishes       []any      `json:"publishes"`  // always empty; RabbitMQ fills it in rates mode "detailed"
 	Deliveries      []any      `json:"deliveries"` // always empty
 }
 
-// DescribeChannel converts a channel to its form in listings. second is the time of its latest sample.
+// DescribeChannel returns a channel's API representation, with its latest sample taken at the given second.
 func DescribeChannel(node string, i *core.ChannelInfo, second int64, r *stats.Ranges) Channel {
 	c := Channel{
 		Name: i.Name(), Number: i.Number, Node: node,
@@ -81,7 +81,7 @@ func (s *clientAPI) channels(ctx context.Context, connection string, sampling st
 	return list
 }
 
-// listChannels lists all channels, or those of the vhost that the path names.
+// listChannels lists all channels, or only those of the vhost in the request path.
 func (s *clientAPI) listChannels(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	sampling, err := ranges(r)
 	if err != nil {

@@ -24,8 +24,8 @@ import (
 type Definitions interface {
 	View(func(*topology.Topology))
 	Apply(ctx context.Context, c topology.Command) (topology.Result, error)
-	// Current is a read barrier: afterwards, View and Access reflect every change that any node has shown. It fails
-	// without a majority.
+	// Current is a read barrier. After it returns, View and Access reflect every change that was visible on any node. It
+	// fails if no majority is available.
 	Current(ctx context.Context) error
 }
 
@@ -98,17 +98,17 @@ type Messages interface {
 	Operate(ctx context.Context, id queue.ID, o leader.Operation) (leader.Operated, error)
 }
 
-// Schedules are the messages that wait for their due time, in a queue or in a delayed message exchange.
+// Schedules gives access to the scheduled messages of queues and delayed message exchanges.
 type Schedules interface {
 	ListScheduled(ctx context.Context, id queue.ID, q leader.ScheduleQuery) (leader.SchedulePage, error)
 	// ChangeScheduled returns how many messages it canceled or rescheduled, even when it fails.
 	ChangeScheduled(ctx context.Context, id queue.ID, c leader.ScheduleChange) (uint64, error)
 }
 
-// MQTT gives the API access to retained messages and MQTT sessions. Without a Store, their routes do not exist.
+// MQTT gives the API access to retained messages and MQTT sessions. If Store is nil, the MQTT routes are not served.
 type MQTT struct {
 	Store mqttstate.Store
-	// Exchange and RoutingKey say which permissions apply to a topic. They are the same as for an MQTT client.
+	// Exchange and RoutingKey map a topic to the names used in permission checks, as for an MQTT client.
 	Exchange   string
 	RoutingKey func(topic string) string
 }
@@ -155,7 +155,7 @@ type Config struct {
 	// Deprecated: Use Dialer.
 	Door Dialer
 
-	// DefaultQueueType applies to virtual hosts that are created without one. The default is "classic".
+	// DefaultQueueType is used for new virtual hosts that specify no default queue type. The default is "classic".
 	DefaultQueueType string
 	// ReviseQueues lets a PUT change the arguments of an existing queue. See topology.Revise.
 	ReviseQueues bool
@@ -175,12 +175,12 @@ type Config struct {
 // MatchMessages decodes the filter that is passed to Messages.Browse.
 func MatchMessages(filter string) (func(*queue.Message) bool, error) { return messages.Match(filter) }
 
-// CaptureFunc captures replicated queues with everything that was confirmed before the call. The Capture is usable
-// until ctx ends.
+// CaptureFunc takes a snapshot of replicated queues that includes everything confirmed before the call. The returned Capture
+// is valid until ctx is done.
 type CaptureFunc func(ctx context.Context, queues []*topology.Queue) (Capture, error)
 
-// CutFunc is like CaptureFunc, but captures all queues at one instant during its last call of view. The expected
-// argument lists the queues known before the call.
+// CutFunc is like CaptureFunc, but captures all queues at the same instant, during its final call to the view function. The
+// expected argument lists the queues that were known beforehand.
 type CutFunc func(ctx context.Context, expected []*topology.Queue, view ViewFunc) (Capture, error)
 
 // ViewFunc reads the current definitions, and returns the queues to capture. Clients wait while it runs.
@@ -190,7 +190,7 @@ type ViewFunc func(ctx context.Context) ([]*topology.Queue, error)
 type Capture interface {
 	// Size returns the number of messages and the approximate size of their bodies.
 	Size() (messages, bytes uint64)
-	// Read emits a section for each queue. A queue that was not captured is empty.
+	// Read emits a section for each queue. The section is empty if the queue was not captured.
 	Read(queues []*topology.Queue, emit func(backup.Record) error) error
 	Close()
 }

@@ -110,7 +110,7 @@ type Connection struct {
 	erlangProcess
 }
 
-// names returns the fields that the name parameter searches, including an MQTT client ID or AMQP 1.0 container ID.
+// names returns the fields matched by the "name" query parameter, including the MQTT client or AMQP 1.0 container ID.
 func (c *Connection) names() []string {
 	if c.ContainerID != "" {
 		return []string{c.Name, c.ContainerID}
@@ -132,7 +132,7 @@ type minorCount struct {
 	MinorGCs int `json:"minor_gcs"`
 }
 
-// DescribeConnection converts a connection to its form in listings. second is the time of its latest sample.
+// DescribeConnection returns a connection's API representation, with its latest sample taken at the given second.
 func DescribeConnection(node string, i *core.Info, second int64, r *stats.Ranges) Connection {
 	c := Connection{
 		Name: i.Name, UserProvidedName: i.ClientName(), Node: node, VHost: i.VHost, User: i.User, WhoPerformed: i.User,
@@ -230,10 +230,10 @@ func (s *clientAPI) getConnection(w http.ResponseWriter, r *http.Request, p api.
 	return api.Reply(w, c)
 }
 
-// reason returns the text to send to a client whose connection the request closes.
+// reason returns the text to send to clients that are disconnected by request r.
 func reason(r *http.Request) string {
 	if text := r.Header.Get("X-Reason"); text != "" {
-		return strings.ToValidUTF8(text, "\uFFFD") // it travels to other nodes in a protobuf string
+		return strings.ToValidUTF8(text, "\uFFFD") // sent to other nodes as a protobuf string, which must be UTF-8
 	}
 	return "Closed via management plugin"
 }

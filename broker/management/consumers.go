@@ -27,10 +27,10 @@ type Consumer struct {
 	ActivityStatus string         `json:"activity_status"`
 	Arguments      map[string]any `json:"arguments"`
 	Filter         string         `json:"filter"` // x-filter; empty: none
-	Browse         bool           `json:"browse"` // it reads a queue without consuming
+	Browse         bool           `json:"browse"` // the consumer reads without removing messages
 }
 
-// names returns the fields that the name parameter searches.
+// names returns the fields matched by the "name" query parameter.
 func (c *Consumer) names() []string {
 	return []string{c.Queue.Name, c.Tag, c.ChannelDetails.ConnectionName}
 }
@@ -52,7 +52,7 @@ type ChannelDetails struct {
 	Node           string `json:"node"`
 }
 
-// DescribeConsumer converts a consumer of q to its form in listings. s holds the settings of q.
+// DescribeConsumer returns the API representation of a consumer of q. s holds the settings of q.
 func DescribeConsumer(node string, q *topology.Queue, s *queue.Settings, i *core.ConsumerInfo) Consumer {
 	c := Consumer{
 		Queue: QueueName{q.Name, q.VHost}, Tag: i.Tag, Timeout: i.Timeout.Milliseconds(), Exclusive: i.Exclusive, AckRequired: !i.NoAck,

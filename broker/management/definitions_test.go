@@ -301,7 +301,7 @@ func TestImportedBindingCreatesTheLogExchange(t *testing.T) {
 	})
 }
 
-// A node that starts with a changed file adds the new entries, and does not restore old passwords.
+// When a node starts with a changed definitions file, it adds the new entries but does not revert changed passwords.
 func TestStartupImportKeepsExistingObjects(t *testing.T) {
 	w := newWorld(t)
 	file := func(length int, more string) []byte {

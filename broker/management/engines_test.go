@@ -49,7 +49,6 @@ type ledDisk struct {
 	broken atomic.Bool
 }
 
-// ledLog is the log that a group's engines use.
 type ledLog struct {
 	*inmemory.Log
 	disk *ledDisk
@@ -203,7 +202,7 @@ func (w *ledWorld) fill(count int) (queues []*topology.Queue) {
 	return queues
 }
 
-// sortQueries are orders of the queues that fill makes.
+// sortQueries lists the sort parameters to test on the queues created by fill.
 var sortQueries = []string{
 	"sort=messages&sort_reverse=true", "sort=messages", "sort=consumers", "sort=oldest_ready_at", "sort=message_stats.publish_details.rate&sort_reverse=true",
 	"sort=idle_since", "sort=consumer_capacity", "name=queue-", "name=[0-4]$&use_regex=true&sort=messages", "sort=policy", "sort=node", "sort=state",

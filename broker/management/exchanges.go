@@ -57,7 +57,7 @@ type exchangeJSON struct {
 	*exchangeDetails
 }
 
-// exchangeDetails holds the fields that only the response for a single exchange has.
+// exchangeDetails holds the extra fields that are returned when a single exchange is requested.
 type exchangeDetails struct {
 	Incoming []any `json:"incoming"` // always empty; RabbitMQ fills it in rates mode "detailed"
 	Outgoing []any `json:"outgoing"` // always empty

@@ -79,7 +79,7 @@ type Health struct {
 
 func healthy(w http.ResponseWriter) error { return api.Reply(w, map[string]any{"status": "ok"}) }
 
-// unhealthy returns the 503 of a failed check. The fields of found are added to its body.
+// unhealthy returns the 503 response for a failed check. The entries of the found map are added to the body.
 func unhealthy(reason string, found map[string]any) error {
 	body := map[string]any{"status": "failed", "reason": reason}
 	maps.Copy(body, found)
@@ -225,7 +225,7 @@ func (s *healthAPI) replicated(vhost string, match func(*topology.Queue, Place) 
 		}
 	})
 	list := []affectedQueue{}
-	places := make(map[uint64]Place) // cached by group, because its queues have the same placement
+	places := make(map[uint64]Place) // cached by group, because a group's queues share one placement
 	for i := range queues {
 		q := &queues[i]
 		place, known := places[q.Group]
@@ -240,8 +240,8 @@ func (s *healthAPI) replicated(vhost string, match func(*topology.Queue, Place) 
 	return list
 }
 
-// visibleQueues removes the queues of virtual hosts that the caller may not see, and reports whether it removed any.
-// Hidden queues must still fail a check.
+// visibleQueues filters out queues in virtual hosts that the caller cannot access, and reports whether there were any. A
+// health check must still fail if only hidden queues are affected.
 func visibleQueues(r *http.Request, all []affectedQueue) (visible []affectedQueue, hidden bool) {
 	allowed := make(map[string]bool) // cached, because an access check can query an external backend
 	visible = slices.DeleteFunc(all, func(q affectedQueue) bool {
@@ -373,8 +373,8 @@ var (
 	secureProtocol    = regexp.MustCompile(`^(mqtt|stomp)(?:s|\+tls|\+ssl)$`)
 )
 
-// ListenerProtocol returns the name under which listeners report a protocol, given one of the lowercase names
-// that RabbitMQ's health checks accept for MQTT and STOMP. It returns other names unchanged.
+// ListenerProtocol maps a lowercase MQTT or STOMP alias accepted by RabbitMQ's health checks to the protocol name that
+// listeners report. It returns other names unchanged.
 func ListenerProtocol(name string) string {
 	if m := webProtocol.FindStringSubmatch(name); m != nil {
 		if m[2] != "" {

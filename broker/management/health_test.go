@@ -41,7 +41,7 @@ func TestUnauthenticatedHealthChecks(t *testing.T) {
 		{is(func(h *Health) { h.Listeners = nil }), "ready-to-serve-clients", 503, `{"reason":"no active listeners for AMQP/AMQPS","status":"failed"}`},
 		{is(func(h *Health) { h.Members, h.Online = 2, 1 }), "reached-target-cluster-size", 503,
 			`{"online":1,"reason":"target cluster size not reached: 1 of 3 nodes are online","status":"failed","target":3}`},
-		{is(func(h *Health) { h.Online = 1 }), "reached-target-cluster-size", 200, ok}, // it counts members, as RabbitMQ does
+		{is(func(h *Health) { h.Online = 1 }), "reached-target-cluster-size", 200, ok}, // the check counts all members, online or not, as in RabbitMQ
 	} {
 		w.health = c.health
 		w.steps([]step{{"GET /api/health/checks/" + c.check, c.code, c.want}})

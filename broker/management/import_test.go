@@ -49,7 +49,7 @@ func wantNotes(t *testing.T, list string, notes []definitions.ImportNote, want .
 	}
 }
 
-// withoutReported removes from a file the entries that its report says were left out.
+// withoutReported returns the file without the entries that the report lists as not imported.
 func withoutReported(t *testing.T, file []byte, report definitions.ImportReport) []byte {
 	t.Helper()
 	f, _ := spec.ParseObject(file)
@@ -63,9 +63,9 @@ func withoutReported(t *testing.T, file []byte, report definitions.ImportReport)
 			f[category] = slices.DeleteFunc(list, func(one any) bool {
 				e := spec.ObjectOf(one)
 				if arguments := spec.ObjectOf(e["arguments"]); category == "queues" && e != nil && arguments["x-queue-type"] == nil {
-					arguments["x-queue-type"] = "classic" // plugins declare queues without it, and an import adds it, as in RabbitMQ
+					arguments["x-queue-type"] = "classic" // plugins omit this argument, but an import adds it, as in RabbitMQ
 				}
-				return e == nil || (e.String("component") == spec.VHostLimitsComponent && len(spec.ObjectOf(e["value"])) == 0) // cleared limits are no limits
+				return e == nil || (e.String("component") == spec.VHostLimitsComponent && len(spec.ObjectOf(e["value"])) == 0) // an empty set of limits equals no limits
 			})
 		}
 	}
@@ -117,7 +117,7 @@ func TestEveryEntryOfARealExportIsImportedOrReported(t *testing.T) {
 	ctl.post("/api/definitions/upstream", `{"exchanges":[{"name":"federation: federated -> varied:plugins:federated A","type":"x-federation-upstream","auto_delete":true,"internal":true,
 		"arguments":{"x-downstream-name":"varied","x-downstream-vhost":"plugins","x-internal-purpose":"federation","x-max-hops":2}}]}`)
 	ctl.post("/api/definitions", string(file))
-	for _, world := range []*world{w, ctl} { // rabbitmqctl omits the first, and exports {} as []
+	for _, world := range []*world{w, ctl} { // rabbitmqctl omits internal_cluster_id, and exports {} as []
 		for _, name := range []string{"internal_cluster_id", "empty-map"} {
 			world.do("DELETE /api/global-parameters/" + name)
 		}
@@ -132,13 +132,13 @@ func TestARealExportOfOneVHostIsImported(t *testing.T) {
 	w.steps([]step{{`PUT /api/vhosts/%2F {"default_queue_type":"classic"}`, 204, ""}})
 	file := read(t, "definitions-plugins-vhost-4.2.5.json")
 	_, report := w.post("/api/definitions/%2F", string(file))
-	wantNotes(t, "failed", report.Failed, `invalid JMS selector`) // the exported binding has none
+	wantNotes(t, "failed", report.Failed, `invalid JMS selector`) // the exported binding has no selector
 	wantNotes(t, "warnings", report.Warnings, `policy "shards"`)
 	_, got := w.do("GET /api/definitions/%2F")
 	sameDefinitions(t, withoutReported(t, file, report), []byte(got), sinceThen)
 }
 
-// acceptedForms are entries as some version of RabbitMQ exports or accepts them, with a request that shows the result.
+// acceptedForms lists entry formats from various RabbitMQ versions, each with a request that verifies the import.
 var acceptedForms = []struct{ file, get, want string }{
 	{`"parameters":[{"vhost":"/","component":"vhost-limits","name":"limits","value":[]}]`, "vhost-limits", `[]`},
 	{`"parameters":[{"vhost":"/","component":"vhost-limits","name":"limits","value":[["max-queues",5.0]]}]`, "vhost-limits", `{"max-queues":5}`},
@@ -307,7 +307,7 @@ func FuzzDefinitions(f *testing.F) {
 			t.Fatalf("the import stopped: %v", err)
 		}
 		state := exportedEntries(t, w)
-		if _ = take(w, file); !maps.Equal(state, exportedEntries(t, w)) { // its error is that of the first import
+		if _ = take(w, file); !maps.Equal(state, exportedEntries(t, w)) { // fails the same way as the first import, if at all
 			t.Fatalf("a second import changed\n%v\nto\n%v", state, exportedEntries(t, w))
 		}
 		_, own := w.do("GET /api/definitions")

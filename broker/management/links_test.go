@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/workerstate"
 )
 
-// shovelValue returns a valid definition in which keys override the defaults.
+// shovelValue returns a valid shovel definition, with the given keys overriding the defaults.
 func shovelValue(keys string) string {
 	return `{"src-uri":"amqp://","src-queue":"a","dest-uri":"amqp://u:secret@h",` + keys + `}`
 }
@@ -172,7 +172,7 @@ func TestOnlyAnAdministratorResumesALinkThatTheUpgradePaused(t *testing.T) {
 			pause      topology.Pause
 		}{
 			{"p", link.path + "/resume", 401, topology.PausedByUpgrade},
-			{"p", link.path + "/pause", 401, topology.PausedByUpgrade}, // it would replace the reason
+			{"p", link.path + "/pause", 401, topology.PausedByUpgrade}, // pausing would overwrite the pause reason
 			{"p", "/api/parameters/" + link.component + `/own/l {"value":` + link.value + "}", 204, topology.PausedByUpgrade},
 			{"a", link.path + "/resume", 204, topology.NotPaused},
 			{"p", link.path + "/pause", 204, topology.PausedByOperator},
@@ -199,7 +199,7 @@ func (w *world) federate() {
 	})
 }
 
-// idleSupervisor lists the world's current shovels and federation links, and runs none of them.
+// idleSupervisor provides a supervisor that lists the fixture's shovels and federation links without running them.
 func (w *world) idleSupervisor() func() *worker.Supervisor {
 	definitions := &unwatched{world: w}
 	s := worker.New(worker.Config{
@@ -212,7 +212,7 @@ func (w *world) idleSupervisor() func() *worker.Supervisor {
 	}
 }
 
-// unwatched keeps the supervisor's callback, because a world reports no changes.
+// unwatched saves the supervisor's callback, because the test fixture does not send change notifications.
 type unwatched struct {
 	*world
 	changed func([]topology.Change)

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/internal/api"
 )
 
-// Every column of every list equals that field of the full objects, and can be used for sorting.
+// In every listing, each column matches the corresponding field of the full object and can be used for sorting.
 func TestColumnsMatchTheFullObjects(t *testing.T) {
 	w := populatedWorld(t)
 	for _, r := range w.server.gate.Endpoints() {

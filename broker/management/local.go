@@ -20,7 +20,7 @@ type Observer interface {
 	Retention() (global, detailed stats.Retention)
 }
 
-// Local describes this node and its clients in their form in listings.
+// Local provides the API representations of this node and its clients.
 type Local interface {
 	Connections(name string, second int64, ranges *stats.Ranges) []Connection
 	Owners(ids []string) []Owner
@@ -31,8 +31,8 @@ type Local interface {
 	Node() (n Node, machine []uint64)  // machine has the columns of observe.NodeSchema
 	Memory() Memory
 	Sight() Sight
-	// Log returns up to most of the newest log lines, skipping the first after lines, and the number
-	// of lines ever logged.
+	// Log returns the newest log lines and the total number of lines ever logged. The "most" argument limits the result, and
+	// "after" is the number of lines to skip from the start of the log.
 	Log(after uint64, most int) (lines []string, ever uint64)
 	// Obey runs an admin command.
 	Obey(o Order, value string) error
@@ -48,7 +48,7 @@ func (s *Server) Answer(ctx context.Context, request []byte) []byte {
 	return r.Respond(ctx, request)
 }
 
-// localObjects serves the queries whose results are objects of the HTTP API, and the commands.
+// localObjects handles commands from other nodes, and node queries that return HTTP API objects.
 func (s *Server) localObjects(ctx context.Context, req *nodequery.Request) (list [][]byte, ok bool) {
 	local := s.cfg.Local
 	switch req.Kind {

@@ -37,7 +37,7 @@ import (
 type Server struct {
 	cfg Config
 
-	// The parts that are used outside their routes, such as for queries from other nodes.
+	// Components that are also used outside their own routes, for example to answer queries from other nodes.
 	audit       *auditlog.Log
 	gate        *api.Gate
 	attempts    *accounts.Attempts
@@ -107,16 +107,15 @@ func (s *Server) Operator() http.Handler {
 	})
 }
 
-// CaughtUp reports whether this node is a caught-up voter in every queue group that it should
-// hold. It is false while any group has no leader, because the next node of a rolling restart or
-// replacement may have that group's last copy.
+// CaughtUp reports whether this node is a caught-up voter in every queue group assigned to it. It returns false while any
+// group has no leader, because the next node to be restarted or replaced may hold that group's last copy.
 func (s *Server) CaughtUp(ctx context.Context) bool { return s.queueGroups.caughtUp(ctx) }
 
 // Monitors wraps h so that it requires the monitoring tag.
 func (s *Server) Monitors(h http.Handler) http.Handler { return s.gate.Require(api.Monitoring, h) }
 
-// ImportFrom imports a file that the node's configuration names. With keepExisting, existing objects are
-// left unchanged. If some entries fail, each is logged, and the error is a *definitions.ImportError.
+// ImportFrom imports a definitions file specified in the node's configuration. If keepExisting is set, existing objects are
+// left unchanged. If entries fail, it logs each failure and returns a *definitions.ImportError.
 func (s *Server) ImportFrom(ctx context.Context, name string, file []byte, keepExisting bool) error {
 	_, err := s.importer.As(ctx, api.ConfigurationCaller(name), definitions.Config{KeepExisting: keepExisting}, file)
 	return err
@@ -132,7 +131,7 @@ type Made struct {
 	Permissions []auth.Permission
 }
 
-// Configured audits the objects that this node's configuration has created.
+// Configured records audit events for the objects created from this node's configuration.
 func (s *Server) Configured(m Made) {
 	c := api.ConfigurationCaller(s.cfg.Nodes.Self())
 	for _, made := range m.Definitions {

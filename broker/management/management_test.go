@@ -104,7 +104,7 @@ func newWorld(t testing.TB) *world {
 	return w
 }
 
-// View takes the exclusive lock, so that nested calls deadlock. On a real node, they would if a change were waiting.
+// View takes the exclusive lock so that nested calls always deadlock. A real node deadlocks only if a writer is waiting.
 func (w *world) View(look func(*topology.Topology)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -248,7 +248,7 @@ func (w *world) Names() []string {
 }
 func (w *world) ClusterID() string { return "c1" }
 
-// rewire applies changes of server.cfg. It clears the server's own state, such as its audit events.
+// rewire rebuilds the server after a change to server.cfg. Server state, such as audit events, is lost.
 func (w *world) rewire() {
 	if err := w.server.wire(); err != nil {
 		w.t.Fatal(err)
@@ -314,7 +314,7 @@ func TestVHosts(t *testing.T) {
 	}
 }
 
-// The body of a user may include limits. Its permissions apply only to a new user.
+// A PUT of a user may include limits and permissions. The permissions are applied only if the user is new.
 func TestPutUserAcceptsLimitsAndPermissions(t *testing.T) {
 	w := newWorld(t)
 	const all = `{"configure":".*","write":".*","read":".*"}`

@@ -28,7 +28,7 @@ func SameHost(a, b string) bool {
 	return shortA != "" && strings.EqualFold(shortA, shortB) && (domainA == "" || domainB == "" || strings.EqualFold(domainA, domainB))
 }
 
-// resolveNode returns the only node that a name can refer to, or else the name unchanged.
+// resolveNode returns the node that name refers to. If there is no unique match, it returns name unchanged.
 func resolveNode(nodes []string, name string) string {
 	matches := slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return !IsCalled(node, name) })
 	if len(matches) == 1 {

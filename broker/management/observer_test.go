@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// This file fakes the world's statistics. Its node leads the queues with odd IDs.
+// This file provides fake statistics for the world fixture. The local node leads the queues with odd IDs.
 
 // AskAll returns the node's response, and a response from a node of an unknown version.
 func (w *world) AskAll(ctx context.Context, question []byte) [][]byte {

@@ -67,7 +67,7 @@ type overviewJSON struct {
 	*nodeListenersJSON
 }
 
-// activityJSON is left out of an overview without statistics.
+// activityJSON holds the overview fields that are omitted when statistics are disabled.
 type activityJSON struct {
 	MessageStats statsMap    `json:"message_stats"`
 	ChurnRates   statsMap    `json:"churn_rates"`

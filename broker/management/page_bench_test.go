@@ -56,7 +56,7 @@ func BenchmarkSortedPage(b *testing.B) {
 		b.Run(fmt.Sprint(count), func(b *testing.B) {
 			w := newLedWorld(b)
 			queues := w.fill(count)
-			time.Sleep((stats.RateWindow + 3) * time.Second) // let the setup leave the rate window
+			time.Sleep((stats.RateWindow + 3) * time.Second) // wait until the setup traffic is outside the rate window
 			changes := 0
 			for _, query := range sortQueries {
 				page := fmt.Sprintf("GET /api/queues?page=%d&page_size=10&%s", count/40, query)

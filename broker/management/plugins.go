@@ -41,7 +41,7 @@ func Plugins() []Plugin {
 	}
 }
 
-// ShardingPlugin is not among Plugins, because Warren has only its exchange type.
+// ShardingPlugin is not listed by Plugins, because Warren implements only that plugin's exchange type.
 const ShardingPlugin = "rabbitmq_sharding"
 
 // UnsupportedPlugins are the plugins that ship with RabbitMQ and that Warren lacks. Each

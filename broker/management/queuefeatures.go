@@ -48,7 +48,7 @@ func showLedger(l *queue.Ledger) *ledgerJSON {
 	return j
 }
 
-// missingDeadLetterExchange returns the name of a queue's dead-letter exchange if it does not exist, and otherwise "".
+// missingDeadLetterExchange returns the name of q's dead-letter exchange if that exchange does not exist, or else "".
 func missingDeadLetterExchange(t *topology.Topology, q *topology.Queue) string {
 	name := t.Settings(q).DeadLetterExchange
 	if t.Exchange(q.VHost, name) != nil {
@@ -57,7 +57,7 @@ func missingDeadLetterExchange(t *topology.Topology, q *topology.Queue) string {
 	return name
 }
 
-// deduplicationJSON is the effective deduplication of a queue or exchange.
+// deduplicationJSON holds the effective deduplication settings of a queue or exchange.
 type deduplicationJSON struct {
 	State  string `json:"state"`         // "on", or "needs_opt_in" if the argument is from before level 3
 	TTL    uint32 `json:"ttl,omitempty"` // ms
@@ -76,7 +76,7 @@ func showDeduplication(d queue.Deduplication, awaitsOptIn bool) *deduplicationJS
 	return nil
 }
 
-// messageGroupsJSON holds the fields that only a queue with message groups has.
+// messageGroupsJSON holds the extra fields of a queue that uses message groups.
 type messageGroupsJSON struct {
 	GroupKey   string `json:"group_key"`
 	KeysOwned  uint64 `json:"group_keys_owned"`

@@ -32,8 +32,8 @@ func (a queueName) compare(b queueName) int {
 	return strings.Compare(a.name, b.name)
 }
 
-// names returns the listed queues, sorted by virtual host and name. A declare raises the last ID and a delete lowers
-// the count, so these two values reveal every change.
+// names returns the queues to list, sorted by virtual host and name. It detects changes by comparing the last queue ID, which
+// every declare increases, and the queue count, which every delete decreases.
 func (x *queueIndex) names(t *topology.Topology) []queueName {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -68,7 +68,7 @@ func allNames(t *topology.Topology) []queueName {
 	return list
 }
 
-// merge drops the deleted queues from old and merges in the added ones.
+// merge combines the two sorted lists, dropping queues that have been deleted.
 func merge(t *topology.Topology, old, added []queueName) []queueName {
 	list := make([]queueName, 0, len(old)+len(added))
 	for _, q := range old {
@@ -83,7 +83,7 @@ func merge(t *topology.Topology, old, added []queueName) []queueName {
 	return append(list, added...)
 }
 
-// within returns the queues of the given sorted virtual hosts. The result may share memory with all.
+// within returns the queues in the given virtual hosts. vhosts must be sorted. The result may alias the input slice.
 func within(all []queueName, vhosts []string) []queueName {
 	parts, length := make([][]queueName, len(vhosts)), 0
 	for i, vhost := range vhosts {

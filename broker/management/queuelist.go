@@ -33,7 +33,7 @@ func (s *queueAPI) listQueues(w http.ResponseWriter, r *http.Request, p api.Para
 	if _, isStatistic := nodequery.LookupColumn(sort, &sampling); !isStatistic || (shown.statistics && sort != nodequery.HeadColumn) {
 		return api.ReplyList(w, r, s.describeQueues(ctx, s.queueNames(ctx, p), shown))
 	}
-	names, err := s.sortedQueueNames(ctx, sort, s.defs.Visible(ctx, p), sampling) // the list itself may not have the column
+	names, err := s.sortedQueueNames(ctx, sort, s.defs.Visible(ctx, p), sampling) // the response may not include the sort column
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (s *queueAPI) pageQueues(w http.ResponseWriter, r *http.Request, p api.Para
 	total := len(names)
 	if match != nil {
 		names = slices.DeleteFunc(slices.Clone(names), func(q queueName) bool { return !match(q.name) })
-		if err := ctx.Err(); err != nil { // an expression stops matching when the request ends
+		if err := ctx.Err(); err != nil { // a regexp filter matches nothing once ctx is done
 			return fmt.Errorf("filtering the queues did not finish in time; use a simpler expression: %w", err)
 		}
 	}
@@ -90,8 +90,8 @@ type listOptions struct {
 	heads    func(queues int) bool
 }
 
-// readsHeads reports whether to read head messages for their timestamps. They are read if that column is requested.
-// Without columns, they are read for up to a page of queues, except in event streams.
+// readsHeads reports whether to read each queue's head message to get its timestamp. It is true if that column is requested.
+// If no columns are specified, it is true for lists of at most one page, except in event streams.
 func readsHeads(r *http.Request, queues int) bool {
 	columns := r.URL.Query().Get("columns")
 	if columns == "" {
@@ -140,8 +140,8 @@ func (s *queueAPI) describeQueues(ctx context.Context, names []queueName, w list
 	return list
 }
 
-// addStats queries the leaders of all queues at once. A queue whose leader does not respond is down. A queue that its
-// leader does not report is empty.
+// addStats queries the leaders of all queues at once. A queue is shown as down if its leader does not respond, and as empty
+// if the leader's response omits it.
 func (s *queueAPI) addStats(ctx context.Context, list []queueJSON, ids []queue.ID, request nodequery.Request) {
 	if request.Kind == nodequery.Queues {
 		request.Queues = ids

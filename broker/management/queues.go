@@ -137,7 +137,7 @@ type queueStats struct {
 	publishers int // set only when a single queue is requested
 }
 
-// queueDetails holds the fields that only the response for a single queue has.
+// queueDetails holds the extra fields that are returned when a single queue is requested.
 type queueDetails struct {
 	ConsumerDetails []Consumer `json:"consumer_details"`
 	SingleActive    *string    `json:"single_active_consumer_tag"`
@@ -151,7 +151,7 @@ type queueDetails struct {
 	Deliveries []any          `json:"deliveries"`                // always empty
 	Returns    []class        `json:"message_returns,omitempty"` // histogram of the requeue counts of the first messages
 	Latency    float64        `json:"commit_latency,omitempty"`  // commit time of the group's last batch, in ms
-	Publishers int            `json:"publishers"`                // channels that have published to it
+	Publishers int            `json:"publishers"`                // channels that have published to the queue
 	ReadyAgain uint64         `json:"messages_ready_returned"`
 	// ByPriority counts ready messages. It is omitted for long queues and for queues without priorities.
 	ByPriority   map[uint8]uint64 `json:"messages_by_priority,omitempty"`
@@ -166,7 +166,7 @@ type delayedJSON struct {
 	Move     details `json:"messages_delayed_details"`
 }
 
-// delayed sums the messages in the given hidden queues. It returns nil if hidden is empty.
+// delayed sums the message counts of the given hidden queues. It returns nil if no queues are given.
 func (s *queueAPI) delayed(ctx context.Context, hidden []queue.ID, sampling stats.Ranges) *delayedJSON {
 	if len(hidden) == 0 {
 		return nil
@@ -207,8 +207,8 @@ type Place struct {
 	Members, Online []string
 }
 
-// describeQueue fills in the fields that come from the definitions. If the only argument is set, it skips all costly
-// fields except the named one.
+// describeQueue fills in the fields that come from the definitions. If the parameter "only" names a field, all other
+// expensive fields are skipped.
 func describeQueue(t *topology.Topology, q *topology.Queue, only string) queueJSON {
 	wanted := func(member string) bool { return only == "" || only == member }
 	j := queueJSON{
@@ -240,8 +240,8 @@ func describeQueue(t *topology.Topology, q *topology.Queue, only string) queueJS
 	return j
 }
 
-// place fills in a queue's nodes. It must not be called within a View: the lookup reads the definitions too, and would
-// deadlock with a waiting change.
+// place fills in the nodes that hold a queue. It must not be called inside View, because it locks the definitions again and
+// would deadlock if a writer were waiting.
 func (s *queueAPI) place(j *queueJSON, q *topology.Queue) {
 	j.at(q, s.placeOf(q))
 }
@@ -357,8 +357,8 @@ func (s *queueAPI) putQueue(w http.ResponseWriter, r *http.Request, p api.Params
 	})
 }
 
-// pauseQueue pauses or resumes a queue. Like deleting the queue, that affects all its consumers, so it needs the
-// configure permission. Only an administrator can pause another connection's exclusive queue.
+// pauseQueue pauses or resumes a queue. It requires the configure permission because, like deletion, it affects all
+// consumers. Only an administrator can pause another connection's exclusive queue.
 func (s *queueAPI) pauseQueue(paused bool) api.Handler {
 	event := "queue.resumed"
 	if paused {

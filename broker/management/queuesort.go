@@ -21,17 +21,17 @@ import (
 const (
 	snapshotTTL  = 5 * time.Second // how long a sort order is reused
 	maxSnapshots = 16              // at this limit, a new snapshot evicts the oldest one
-	// uncachedQueues is the number of queues in the cluster up to which every request sorts again. That is
-	// cheap, and in a short list an outdated order would be obvious.
+	// uncachedQueues is the cluster-wide queue count up to which sort orders are not cached. Sorting so few queues is cheap,
+	// and a stale order would be noticeable in a short list.
 	uncachedQueues = 1000
 )
 
-// queueSnapshot is the queues of some vhosts in ascending order of one column. It is immutable once cached.
+// queueSnapshot lists the queues of a set of vhosts, in ascending order of one column. It is immutable once cached.
 type queueSnapshot struct {
 	key     string
 	expires time.Time
 	column  nodequery.Column // if the list is sorted by a statistic
-	index   []queueName      // the version of the queue index that sorted was made from
+	index   []queueName      // the queue index from which this snapshot was built
 	sorted  []queueName
 }
 
@@ -85,7 +85,7 @@ func (s *queueAPI) sortedQueueNames(ctx context.Context, column string, vhosts [
 		return snap.sorted, nil
 	}
 	var err error
-	if isStatistic && !cached { // otherwise queues were declared or deleted, and the cached values are sorted again
+	if isStatistic && !cached { // if cached, only the set of queues changed, so reuse the cached values
 		if !snap.column.Partial() {
 			snap.column = nodequery.Column{}
 		}

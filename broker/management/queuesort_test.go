@@ -34,7 +34,7 @@ func seeded(t *testing.T) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, 0))
 }
 
-// shaker changes a world at random.
+// shaker makes random changes to a test fixture.
 type shaker struct {
 	*ledWorld
 	rng      *rand.Rand
@@ -162,7 +162,8 @@ func TestPagesMatchTheListAfterRandomChanges(t *testing.T) {
 
 type listed struct{ VHost, Name string }
 
-// byHeads sorts a list by the timestamps that it shows. The server sorts by that column with a snapshot, even without paging.
+// byHeads sorts a listing by its head timestamps in the test, because the server uses a snapshot for that column even without
+// paging.
 func (w *ledWorld) byHeads(path string) (names []listed) {
 	type stamped struct {
 		listed
@@ -211,7 +212,7 @@ func (s *shaker) comparePage(step int, path, filter string) {
 	}
 }
 
-// In a long list, the order is reused for a while, but membership, counts and values are always current.
+// A long list's sort order is cached briefly, but the set of queues, the counts and the values are always current.
 func TestSnapshotCachesOnlyTheOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newLedWorld(t)
@@ -289,7 +290,7 @@ func TestSortCacheIsKeyedByVHosts(t *testing.T) {
 	}
 }
 
-// A request that has ended may lack responses from nodes, and its expression matches nothing.
+// A canceled request may be missing node responses, and its regexp filter matches nothing.
 func TestCanceledRequestNeitherReturnsNorCachesAPartialList(t *testing.T) {
 	w := newWorld(t)
 	declare(t, w, "q")

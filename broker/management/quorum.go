@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// toleranceJSON is how many more arbitrary nodes can fail before the meta group or a queue group loses its majority.
+// toleranceJSON reports how many more nodes can fail, in the worst case, without any group losing its majority.
 type toleranceJSON struct {
 	NodeFailures      int      `json:"node_failures"`
 	Metadata          int      `json:"metadata"`           // for the meta group alone; -1 if it has no majority
@@ -33,7 +33,7 @@ func tolerance(h Health, views []Sight, groups []groupJSON) toleranceJSON {
 	return t
 }
 
-// liveMetadataVoters names the voters of the meta group that have responded and can vote.
+// liveMetadataVoters returns the names of the meta group voters that responded and are able to vote.
 func liveMetadataVoters(h Health, views []Sight) (live []string) {
 	for _, s := range views {
 		if slices.Contains(h.MetadataNodes, s.Node) && !s.MetadataLost {
@@ -63,7 +63,7 @@ func (g *groupJSON) liveVoters() (n int) {
 	return n
 }
 
-// awaits reports whether the group is down, or the node has a replica of it that has not caught up.
+// awaits reports whether the group is down or its replica on the given node has not caught up.
 func (g *groupJSON) awaits(node string) bool {
 	if g.Leader == "" {
 		return true
@@ -80,9 +80,9 @@ func (g *groupJSON) awaitsNewReplica(node string, plan GroupPlan, h Health) bool
 	if slices.Contains(plan.Target, node) {
 		return g.liveVoters() < plan.Size
 	}
-	// Only a few groups are assigned new replicas at a time. A new server waits for all of them,
-	// because it may replace the server that they lost. After a restart, a node waits only if the
-	// cluster is so small that the replica has to come to it.
+	// Only a few groups are assigned new replicas at a time. A new server waits for all under-replicated groups, because it
+	// may be replacing their lost server. A restarted node waits only if the cluster is so small that no other node can take
+	// the replica.
 	return len(plan.Replicas)-len(plan.Replaced) < plan.Size && (h.FirstStart || h.Members <= plan.Size)
 }
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// ledByN1 is what the nodes report of group 7, which n1 leads with the given followers.
+// ledByN1 returns node views in which n1 leads group 7 with the given followers.
 func ledByN1(followers ...Follower) []Sight {
 	sights := []Sight{{Node: "n1", Groups: []GroupMember{{Group: 7, Leading: true, Term: 2, Last: 50, Followers: followers}}}}
 	for _, f := range followers {
@@ -50,7 +50,7 @@ func TestWhatReadinessWaitsFor(t *testing.T) {
 	}
 }
 
-// The new n2 responds and has an empty replica, while the groups still list the server it replaces.
+// The new n2 responds and has an empty replica, but the groups still list the old n2.
 func TestQuorumCheckDoesNotCountAReplacedServer(t *testing.T) {
 	all, sights := []string{"n1", "n2", "n3"}, ledByN1(voting("n2"), voting("n3"))
 	if g := groupOf(GroupPlan{ID: 7, Replicas: all, Replaced: []string{"n2"}}, sights); !g.needs("n3") {

@@ -43,8 +43,8 @@ func (s *rebalanceAPI) routes() []api.Route {
 
 // Balancer moves the leaders of queue groups. Nodes are identified by name.
 type Balancer interface {
-	// SpreadLeaders assigns groups to nodes so that the selected queues are led evenly. It returns the leader
-	// of every group that has selected queues or that it reassigned, unless no eligible node can lead the group.
+	// SpreadLeaders assigns group leaders so that each node leads a similar number of the selected queues. It returns the
+	// leader of each group that contains selected queues or was reassigned. Groups with no eligible leader are omitted.
 	SpreadLeaders(ctx context.Context, loads map[uint64]GroupLoad) (map[uint64]string, error)
 	// Transfer starts one attempt to move the leadership of a group, if this node leads it.
 	Transfer(group uint64, to string)
@@ -52,9 +52,9 @@ type Balancer interface {
 	Ineligible(node string) string
 }
 
-// GroupLoad is a queue group before a rebalance.
+// GroupLoad describes a queue group's state before a rebalance.
 type GroupLoad struct {
-	Selected int    // its queues that the request selects
+	Selected int    // number of the group's queues selected by the request
 	Leader   string // "": none
 }
 
@@ -70,10 +70,10 @@ type leaderShareJSON struct {
 	Name         string `json:"name"`
 	Queues       int    `json:"queues"`
 	QueuesBefore int    `json:"queues_before"`
-	Ineligible   string `json:"ineligible"` // why the node cannot lead; "": it can
+	Ineligible   string `json:"ineligible"` // why the node cannot lead, or "" if it can
 }
 
-// pendingMoveJSON is a group that is not led by the node it was assigned to.
+// pendingMoveJSON describes a group whose leadership has not yet moved to the assigned node.
 type pendingMoveJSON struct {
 	Group  uint64 `json:"group"`
 	Queues int    `json:"queues"`
@@ -85,7 +85,8 @@ type pendingMoveJSON struct {
 const (
 	// rebalancePoll is how often a rebalance checks the leaders and repeats its transfer requests.
 	rebalancePoll = 200 * time.Millisecond
-	// reportTime is the part of a request's timeout that is reserved for the report. An unresponsive node delays it by 2 s.
+	// reportTime is the part of the request timeout reserved for building the report, which an unresponsive node delays by 2
+	// s.
 	reportTime = 2500 * time.Millisecond
 )
 
@@ -137,8 +138,8 @@ func selectionIn(f spec.Object) (x queueSelection, reason string) {
 	return x, ""
 }
 
-// rebalanceAll serves RabbitMQ's route. Its clients expect 204 even while leaders are still moving,
-// so unfinished groups are reported in Warning headers.
+// rebalanceAll serves RabbitMQ's rebalance route. Clients expect 204 even while leaders are still moving, so unfinished
+// groups are reported in Warning headers.
 func (s *rebalanceAPI) rebalanceAll(w http.ResponseWriter, r *http.Request, _ api.Params) error {
 	report, err := s.rebalance(r, everyQueue())
 	if err != nil {
@@ -168,7 +169,7 @@ func (s *rebalanceAPI) rebalanceSelected(w http.ResponseWriter, r *http.Request,
 	return api.Reply(w, report)
 }
 
-// rebalance evens out the leaders of the selected queues, and waits for that as long as the request may take.
+// rebalance spreads the leaders of the selected queues evenly. It waits for the transfers as long as the timeout allows.
 func (s *rebalanceAPI) rebalance(r *http.Request, x queueSelection) (rebalanceJSON, error) {
 	ctx := r.Context()
 	waiting, cancel := context.WithTimeout(ctx, s.timeout-min(reportTime, s.timeout/2))
@@ -223,7 +224,7 @@ func (s *rebalanceAPI) groupLoads(ctx context.Context, x queueSelection) (map[ui
 	return loads, nil
 }
 
-// transferLeaders is a node's part of a rebalance. Groups that are not listed go to their preferred nodes.
+// transferLeaders starts this node's transfers for a rebalance. Groups not in targets move to their preferred leaders.
 func (s *rebalanceAPI) transferLeaders(targets map[uint64]string) {
 	for _, group := range slices.Sorted(maps.Keys(targets)) {
 		s.balancer.Transfer(group, targets[group])

@@ -14,9 +14,9 @@ type Remains struct {
 	Missing []string `json:"missing"`                        // nodes that are down or cannot open their replica
 	Heir    string   `json:"heir" renamed:"recovery_source"` // the recovery source: the surviving replica with the longest log; "" if none survives
 
-	Corrupt           []string `json:"corrupt,omitempty"`            // the missing nodes that are running, but whose replica is corrupt
+	Corrupt           []string `json:"corrupt,omitempty"`            // nodes in Missing that are running but have a corrupt replica
 	UnreadableEntries uint64   `json:"unreadable_entries,omitempty"` // erased from the end of the recovery source's log
-	EmptiedQueues     []string `json:"emptied_queues,omitempty"`     // the first of the queues that lose all messages
+	EmptiedQueues     []string `json:"emptied_queues,omitempty"`     // queues that lose all messages; at most emptiedQueuesMax
 }
 
 // emptiedQueuesMax bounds Remains.EmptiedQueues.

@@ -65,7 +65,7 @@ type Replicas interface {
 	Replicas(ctx context.Context, group uint64) []Replica
 	AddReplica(ctx context.Context, group uint64, node string) error
 	RemoveReplica(ctx context.Context, group uint64, node string) error
-	// GrowGroup adds replicas until the group has count, or one on every eligible node.
+	// GrowGroup adds replicas until the group has the given number or every eligible node has a replica.
 	GrowGroup(ctx context.Context, group uint64, count int) error
 	// Lead pins the group's leadership to a node.
 	Lead(ctx context.Context, group uint64, node string) error
@@ -73,7 +73,7 @@ type Replicas interface {
 	Rebalance(ctx context.Context) error
 	// Lost describes the groups that have lost a majority of their replicas and cannot elect a leader.
 	Lost(ctx context.Context) ([]Remains, error)
-	// Recover forces the recovery of such a group from its surviving replicas.
+	// Recover forces the recovery of a group reported by Lost, using the surviving replicas.
 	Recover(ctx context.Context, group uint64) (Remains, error)
 }
 
@@ -136,7 +136,7 @@ func (s *replicaAPI) quorumStatus(w http.ResponseWriter, r *http.Request, p api.
 	return api.Reply(w, rows)
 }
 
-// changeReplicas applies change to the group of the path's queue and the node in the body.
+// changeReplicas calls change with the group of the queue named in the path, and the node named in the body.
 func (s *replicaAPI) changeReplicas(what string, change func(Replicas, context.Context, uint64, string) error) api.Handler {
 	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
 		q, err := s.defs.FindQueue(p)
@@ -162,7 +162,7 @@ func (s *replicaAPI) changeReplicas(what string, change func(Replicas, context.C
 	}
 }
 
-// nodeIn returns the node that the request body names.
+// nodeIn returns the node name from the request body.
 func nodeIn(r *http.Request) (node string, err error) {
 	f, err := api.Body(r, "node")
 	if err != nil {
@@ -206,7 +206,7 @@ func (s *replicaAPI) growToCount(w http.ResponseWriter, r *http.Request, _ api.P
 	})
 }
 
-// grow calls add for each group that the body selects. by holds additional audit attributes.
+// grow calls add for each group selected by the request body. The "by" argument holds extra audit attributes.
 func (s *replicaAPI) grow(w http.ResponseWriter, r *http.Request, f spec.Object, by []any, add func(group uint64, members int) error) error {
 	match, reason := matching(f)
 	if reason != "" {

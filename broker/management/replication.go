@@ -47,13 +47,13 @@ type Sight struct {
 	MetadataLost bool `json:"metadata_lost"` // its replica of the meta group is being rebuilt and does not vote
 
 	Transactions *TransactionStats `json:"transactions,omitempty"` // nil from an older node
-	Clock        *ClockSkew        `json:"clock,omitempty"`        // nil if the node knows no other node's clock
+	Clock        *ClockSkew        `json:"clock,omitempty"`        // nil if the node has not measured any other node's clock
 }
 
-// ClockSkew is a node's measurement of the wall clocks, in milliseconds.
+// ClockSkew is one node's measurement of the wall clock differences in the cluster, in milliseconds.
 type ClockSkew struct {
 	Offset int64 `json:"offset"` // this node's clock minus the cluster time
-	Skew   int64 `json:"skew"`   // the largest difference between two of the clocks that it knows
+	Skew   int64 `json:"skew"`   // largest difference between any two measured clocks
 }
 
 // TransactionStats counts the atomic transactions of a node since it started.
@@ -62,7 +62,7 @@ type TransactionStats struct {
 	Aborted         map[string]uint64 `json:"aborted"` // by reason
 	Unknown         uint64            `json:"unknown"`
 	Prepared        int               `json:"prepared_parts"`   // current count in the queue groups that the node leads
-	ResolvedCommits uint64            `json:"resolved_commits"` // prepared parts whose coordinator was silent
+	ResolvedCommits uint64            `json:"resolved_commits"` // prepared parts committed after their coordinator stopped responding
 	ResolvedAborts  uint64            `json:"resolved_aborts"`
 }
 
@@ -70,7 +70,7 @@ type TransactionStats struct {
 type GroupMember struct {
 	Group         uint64     `json:"group"`
 	Leading       bool       `json:"leading"`
-	Damaged       bool       `json:"damaged"`   // it is being rebuilt
+	Damaged       bool       `json:"damaged"`   // the replica is being rebuilt
 	NoLeader      bool       `json:"no_leader"` // it knows of no leader, as after a restart
 	Term          uint64     `json:"term"`
 	LedSince      int64      `json:"led_since"` // Unix ms; 0 if it is not the leader
@@ -100,9 +100,9 @@ type Follower struct {
 type GroupPlan struct {
 	ID        uint64
 	Replicas  []string // names of nodes
-	Replaced  []string // those of Replicas whose server is gone for good, even if a new node has the name
+	Replaced  []string // entries of Replicas that are permanently gone, even if a new node reuses the name
 	Target    []string // names of the nodes that should have replicas
-	Size      int      // how many replicas it should have
+	Size      int      // desired number of replicas
 	Preferred string   // the preferred leader
 	Chosen    bool     // an operator has pinned Preferred until the next rebalance
 }
@@ -131,7 +131,7 @@ type groupReplicaJSON struct {
 	Node    string `json:"node"`
 	Alive   bool   `json:"alive"`
 	Voter   bool   `json:"voter"`
-	Damaged bool   `json:"damaged" renamed:"corrupt"` // it is being rebuilt
+	Damaged bool   `json:"damaged" renamed:"corrupt"` // the replica is being rebuilt
 	Behind  uint64 `json:"behind"`                    // number of entries behind the leader
 	Bytes   int64  `json:"behind_bytes"`              // approximate size of the missing entries
 	Since   int64  `json:"behind_since"`              // when the first missing entry was written, in Unix ms; 0 if unknown
@@ -149,8 +149,8 @@ func (r *groupReplicaJSON) follows() bool { return r.live() && !r.catchingUp && 
 // groupStates lists the states of a group, worst first.
 var groupStates = []string{"no leader", "damaged", "under-replicated", "lagging", "ok"}
 
-// maxLag is how many entries a replica may be behind before it counts as lagging. Under load, some are always in
-// flight.
+// maxLag is how many entries a replica may be behind before it counts as lagging. It is nonzero because some entries are
+// always in flight under load.
 const maxLag = 1000
 
 // clusterViews asks every node for its view of the cluster.
@@ -303,7 +303,7 @@ func groupOf(plan GroupPlan, views []Sight) groupJSON {
 	return g
 }
 
-// voterNames lists the group's replicas, and voters that its leader has not reported to the meta group yet.
+// voterNames lists the group's replicas, plus any voters that the leader has not yet reported to the meta group.
 func voterNames(plan GroupPlan, leader GroupMember) []string {
 	names := slices.Clone(plan.Replicas)
 	for _, f := range leader.Followers {

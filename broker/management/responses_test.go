@@ -23,13 +23,13 @@ import (
 
 var rewrite = flag.Bool("update", false, "write the answers of today into testdata")
 
-// recordedAnswers holds a response of every GET route. Clients may rely on its names and types, but not its values.
+// recordedAnswers holds a sample response for every GET route. Clients may rely on the field names and types only.
 const recordedAnswers = "testdata/answers.json"
 
 // unrecorded lists the routes that stream their response or have their own test.
 var unrecorded = []string{watch.Path, backupPath, transfer.RestoreMessagesPath, "/api/warren/openapi.json", "/api/config/effective"}
 
-// refusing are the routes that refuse their example.
+// refusing lists the routes whose example request is expected to fail.
 var refusing = []string{
 	"GET /api/connections/{name}/sessions",     // the example connection uses AMQP 0-9-1
 	"POST /api/queues/{vhost}/{queue}/actions", // actions apply only to mirrored queues
@@ -41,7 +41,7 @@ type recordedAnswer struct {
 	Body json.RawMessage `json:"body"`
 }
 
-// populatedWorld is a world that has one of everything.
+// populatedWorld returns a fixture with one object of every kind.
 func populatedWorld(t *testing.T) *world {
 	w := newWorld(t)
 	w.clients = []Connection{{Name: "c1", VHost: "/", User: "u", Node: "n1", ClientProperties: map[string]any{}}}

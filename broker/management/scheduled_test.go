@@ -21,7 +21,7 @@ func (w *world) ListScheduled(_ context.Context, _ queue.ID, q leader.ScheduleQu
 	return page, nil
 }
 
-// ChangeScheduled finds the messages of ListScheduled, which all have the ID m.
+// ChangeScheduled operates on ListScheduled's fake messages, which all have the ID "m".
 func (w *world) ChangeScheduled(_ context.Context, _ queue.ID, c leader.ScheduleChange) (uint64, error) {
 	switch {
 	case c.MessageID == "m":

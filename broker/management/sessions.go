@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
-// Session is an AMQP 1.0 session in listings. Directions are the broker's: the client publishes on an incoming link.
+// Session is an AMQP 1.0 session in listings. Directions are relative to the broker: clients publish on incoming links.
 type Session struct {
 	Channel              uint16         `json:"channel_number"`
 	HandleMax            uint32         `json:"handle_max"`
@@ -92,8 +92,8 @@ func describeSessionLink(l *core.LinkInfo) sessionLink {
 	return link
 }
 
-// filterJSON encodes a part of a filter. A value that JSON lacks, such as NaN, becomes a string, so that a client
-// cannot hide its session from the listing.
+// filterJSON encodes part of a filter. Values that JSON cannot represent, such as NaN, become strings. Otherwise a client
+// could hide its session from the listing by making the encoding fail.
 func filterJSON(v any) json.RawMessage {
 	b, err := json.Marshal(keyValueLists(v))
 	if err != nil {

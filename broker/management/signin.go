@@ -83,7 +83,7 @@ func (s *loginAPI) withLoginFiles(page http.Handler) http.HandlerFunc {
 	}
 }
 
-// loginMethodsJSON is all that an unauthenticated client learns: what it needs in order to log in.
+// loginMethodsJSON holds the information needed to log in. Nothing else is shown to unauthenticated clients.
 type loginMethodsJSON struct {
 	Passwords bool                `json:"passwords"`
 	Providers []loginProviderJSON `json:"providers"` // in display order
@@ -117,10 +117,10 @@ var (
 		"When management.oauth_client_secret is set, the node needs either management_url or a TLS certificate for the host name")
 )
 
-// back returns the OAuth 2 redirect URI, which must lead to this UI so that no other site receives the code. A client
-// can forge both page and the Host header. Without a client secret that gains nothing: the provider redirects only to
-// registered URIs, and issues a token only to the client that started the login. With a secret, the node accepts only
-// an address that it can verify.
+// back returns the OAuth 2 redirect URI, which must point to this UI so that no other site receives the code. A client can
+// forge both the page argument and the Host header. Forgery is harmless if there is no client secret, because the provider
+// redirects only to registered URIs and issues a token only to the client that started the login. If there is a secret, back
+// accepts only addresses that the node can verify.
 func (l *Login) back(r *http.Request, page string, secret bool) (string, error) {
 	if l.Page != "" {
 		return url.JoinPath(l.Page, callback)

@@ -19,8 +19,8 @@ func (a answering) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(a(r)))}, nil
 }
 
-// provider returns a client whose identity provider issues the token t for any code. It passes token requests to
-// traded.
+// provider returns an HTTP client for a fake identity provider that issues the token "t" for any code. The callback receives
+// each token request.
 func provider(traded func(*http.Request)) *http.Client {
 	return &http.Client{Transport: answering(func(r *http.Request) string {
 		if r.Method == http.MethodPost {

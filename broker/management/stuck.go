@@ -19,7 +19,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// stuckAPI reports the queues and clients that hold messages up.
+// stuckAPI reports the queues and clients that are stalling message flow.
 type stuckAPI struct {
 	defs        api.Catalog
 	peers       nodequery.Client
@@ -49,7 +49,7 @@ type stuckJSON struct {
 	Unacknowledged []stuckQueue        `json:"unacknowledged"` // consumers hold messages but acknowledge none
 	Unconsumed     []stuckQueue        `json:"unconsumed"`     // ready messages but no consumers
 	Undelivered    []stuckQueue        `json:"undelivered"`    // ready messages and consumers, but no deliveries
-	Paused         []stuckQueue        `json:"paused"`         // with ready messages
+	Paused         []stuckQueue        `json:"paused"`         // paused queues that have ready messages
 	Unroutable     []stuckChannel      `json:"unroutable"`     // channels that publish unroutable messages
 	Transactional  []stuckChannel      `json:"transactional"`
 	ChurnRate      float64             `json:"turnover" renamed:"connection_churn_rate"` // connections opened and closed per second; 0 if below minChurnRate
@@ -152,7 +152,7 @@ func mergeByOrigin(list []recentConnections) []recentConnections {
 	return slices.Collect(maps.Values(of))
 }
 
-// worst keeps the first maxStuck of each list, by how bad they are, then by name.
+// worst sorts each list by severity and then by name, and keeps the first maxStuck entries.
 func worst[T interface{ rank() (float64, string) }](lists ...*[]T) {
 	for _, list := range lists {
 		slices.SortFunc(*list, func(a, b T) int {
@@ -273,7 +273,7 @@ func (s *stuckAPI) addStuckQueues(ctx context.Context, j *stuckJSON, req *nodequ
 	j.Paused = find(nil, func(_ uint64, f *leader.Figures) float64 { return when(paused[f.Queue], f.Ready) })
 }
 
-// largest returns up to limit listed queues of some vhosts, in descending order of value. It sorts values.
+// largest returns the listed queues in vhosts that have the highest values, up to limit. It sorts values in place.
 func (s *stuckAPI) largest(values []leader.Value, vhosts []string, limit int) (found []queueName) {
 	slices.SortFunc(values, func(a, b leader.Value) int {
 		return cmp.Or(cmp.Compare(b.Value, a.Value), cmp.Compare(a.Queue, b.Queue))

@@ -68,7 +68,7 @@ func TestStuckReportCoversEveryCategory(t *testing.T) {
 		`"connection_churn_rate":1,"recent_connections":[{"user":"boss","peer_host":"h","user_provided_name":"mine","connections":2},{"user":"clerk","peer_host":"h","connections":1}]}`; answer.Code != http.StatusOK || answer.Body.String() != want {
 		t.Errorf("%d %s\nwant %s", answer.Code, answer.Body, want)
 	}
-	// A user without the monitoring tag or any virtual host sees only its own clients.
+	// A user with no monitoring tag and no virtual host access sees only their own clients.
 	answer = w.as("clerk", "GET /api/warren/stuck")
 	if want := `{"blocked":[],"leaderless":[],"unacknowledged":[],"unconsumed":[],"undelivered":[],"paused":[],` + unroutable + `,"transactional":[],` +
 		`"turnover":1,"newcomers":[{"user":"clerk","peer_host":"h","connections":1}],` +
@@ -77,7 +77,7 @@ func TestStuckReportCoversEveryCategory(t *testing.T) {
 	}
 }
 
-// No node reports a leaderless queue. The queue that lacks the most replicas comes first.
+// Leaderless queues are listed even though no node reports them. The queue missing the most replicas comes first.
 func TestStuckReportListsLeaderlessQueues(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("boss", "monitoring", "/")

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
-// Firehose holds which virtual hosts this node traces.
+// Firehose tracks the virtual hosts for which tracing is enabled on this node.
 type Firehose interface {
 	SetTracing(vhost string, on bool)
 	Tracing(vhost string) bool
@@ -19,7 +19,7 @@ type Firehose interface {
 
 var errNoFirehose = errors.New("this server has no firehose")
 
-// switchTracing returns the handler that turns tracing on or off, on the node in the query or else on all nodes.
+// switchTracing returns a handler that turns tracing on or off. It affects all nodes unless the query names one.
 func (s *vhostAPI) switchTracing(on bool) api.Handler {
 	return func(w http.ResponseWriter, r *http.Request, p api.Params) error {
 		node := r.URL.Query().Get("node")
@@ -33,7 +33,7 @@ func (s *vhostAPI) switchTracing(on bool) api.Handler {
 	}
 }
 
-// setTracing fails if the named node does not respond. For all nodes (""), it adds a warning to the response instead.
+// setTracing fails if the named node does not respond. If the name is "" (all nodes), a missing response is only a warning.
 func (s *vhostAPI) setTracing(w http.ResponseWriter, r *http.Request, vhost, node string, on bool) error {
 	if s.firehose == nil {
 		return errNoFirehose
@@ -45,7 +45,7 @@ func (s *vhostAPI) setTracing(w http.ResponseWriter, r *http.Request, vhost, nod
 	if node != "" {
 		silent = []string{node}
 	}
-	s.audit.Record(r, what, "vhost", vhost, "nodes", strings.Join(silent, ",")) // first, because it may take effect without a response
+	s.audit.Record(r, what, "vhost", vhost, "nodes", strings.Join(silent, ",")) // record first: the change may take effect even if no response arrives
 	request := nodequery.Request{Kind: nodequery.Tracing, Name: node, VHosts: []string{vhost}, Value: strconv.FormatBool(on)}
 	responded := make(map[string]bool)
 	for _, response := range s.peers.Query(r.Context(), request) {

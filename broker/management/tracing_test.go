@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// tracedVHosts is a Firehose.
+// tracedVHosts is a fake Firehose.
 type tracedVHosts struct{ on sync.Map }
 
 func (f *tracedVHosts) SetTracing(vhost string, on bool) { f.on.Store(vhost, on) }

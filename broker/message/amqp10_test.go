@@ -267,7 +267,7 @@ func TestRoutingSeesModifiedAnnotations(t *testing.T) {
 	}
 }
 
-// A client that adds an annotation often sends back all that it received.
+// A client that adds an annotation often also sends back all the annotations that it received.
 func TestModifiedAnnotationsCannotReplaceTheBrokersHistory(t *testing.T) {
 	for _, m := range inBothFormats(t) {
 		for _, name := range []string{"x-first-death-queue", "x-last-death-queue", "x-delivery-count", "x-acquired-count", "x-stream-offset"} {

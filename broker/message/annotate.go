@@ -9,8 +9,8 @@ import (
 // StreamOffset is the header that holds a message's position in its stream.
 const StreamOffset = "x-stream-offset"
 
-// WithDeliveryCounts returns properties with headers that say how often the message was delivered before, and how many
-// of those deliveries failed. Properties that cannot be changed are returned as they are.
+// WithDeliveryCounts adds headers with the number of earlier deliveries and the number of failed deliveries. If the headers
+// cannot be added, it returns properties unchanged.
 func WithDeliveryCounts(properties []byte, requeued, failed uint32) []byte {
 	p, err := wire.SplitProperties(properties)
 	if err != nil {
@@ -28,7 +28,7 @@ func WithDeliveryCounts(properties []byte, requeued, failed uint32) []byte {
 	return out
 }
 
-// WithStreamOffset returns properties with the StreamOffset header. Properties that cannot be changed are returned as they are.
+// WithStreamOffset adds the StreamOffset header. If the header cannot be added, it returns properties unchanged.
 func WithStreamOffset(properties []byte, offset uint64) []byte {
 	p, err := wire.SplitProperties(properties)
 	if err != nil {
@@ -43,7 +43,7 @@ func WithStreamOffset(properties []byte, offset uint64) []byte {
 	return out
 }
 
-// WithReplyTo returns properties with another reply-to, which has at most 255 bytes.
+// WithReplyTo returns properties with reply-to set to replyTo, which must be at most 255 bytes long.
 func WithReplyTo(properties []byte, replyTo string) ([]byte, error) {
 	p, err := wire.SplitProperties(properties)
 	if err != nil {
@@ -53,7 +53,7 @@ func WithReplyTo(properties []byte, replyTo string) ([]byte, error) {
 	return p.Join(make([]byte, 0, len(properties)+len(replyTo)))
 }
 
-// WithoutHeader returns properties without a header.
+// WithoutHeader returns properties with the named header removed.
 func WithoutHeader(properties []byte, name string) ([]byte, error) {
 	p, err := wire.SplitProperties(properties)
 	if err != nil {

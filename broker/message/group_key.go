@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// AppendGroupKey appends the key of m's message group to dst. It appends nothing if m belongs to no group, because
-// the part that source names is missing, void or empty.
+// AppendGroupKey appends m's message group key to dst. If the field specified by source is missing, void or empty, m belongs
+// to no group and nothing is appended.
 func AppendGroupKey(dst []byte, source queue.GroupKey, m *queue.Message) []byte {
 	if source == queue.GroupByRoutingKey {
 		return append(dst, m.RoutingKey...)
@@ -34,7 +34,7 @@ func AppendGroupKey(dst []byte, source queue.GroupKey, m *queue.Message) []byte 
 	return dst
 }
 
-// published returns m's properties without the annotations of modified outcomes, which must not change its group.
+// published returns m's properties without annotations from AMQP 1.0 "modified" outcomes, so that m's group never changes.
 func published(m *queue.Message) []byte {
 	if !format10.Is(m) {
 		return m.Properties

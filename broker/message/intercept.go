@@ -25,7 +25,7 @@ const (
 
 func (m Mode) sets(present bool) bool { return m == Overwrite || (m == Keep && !present) }
 
-// Interceptors add the time and the node to messages. With the zero value, all are off.
+// Interceptors selects the timestamps and node name to add to messages. The zero value disables all interceptors.
 type Interceptors struct {
 	Timestamp   Mode // sets the timestamp property and the header timestamp_in_ms of a published message
 	RoutingNode Mode // sets the header x-routed-by of a published message
@@ -35,7 +35,7 @@ type Interceptors struct {
 // Incoming reports whether published messages are intercepted.
 func (i Interceptors) Incoming() bool { return i.Timestamp != Off || i.RoutingNode != Off }
 
-// Received returns the properties of a message that the node has just received.
+// Received applies the interceptors to the properties of a newly published message, and returns the result.
 func (i Interceptors) Received(properties []byte, node string, now time.Time) ([]byte, error) {
 	p, err := wire.SplitProperties(properties)
 	if err != nil {
@@ -58,8 +58,8 @@ func (i Interceptors) Received(properties []byte, node string, now time.Time) ([
 	return out, nil
 }
 
-// WithSentTime returns properties with the time of a delivery. Properties that cannot be changed, or that would
-// exceed maxBytes, are returned as they are.
+// WithSentTime adds a header with the delivery time. It returns properties unchanged if the header cannot be added or the
+// result would exceed maxBytes.
 func WithSentTime(properties []byte, now time.Time, maxBytes int) []byte {
 	p, err := wire.SplitProperties(properties)
 	if err != nil {
@@ -86,7 +86,7 @@ func hasHeader(p *wire.PropertyPieces, name string) bool {
 	return false
 }
 
-// replaceHeader also removes duplicates of the header, which a client library might prefer to the broker's value.
+// replaceHeader also removes duplicates of the header, so that a client library cannot pick one over the broker's value.
 func replaceHeader(p *wire.PropertyPieces, name string, value []byte) {
 	p.DropHeader(name)
 	p.SetHeader(name, value)

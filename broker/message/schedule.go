@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// DeliverAt is the header with the time before which a message is not delivered, in Unix milliseconds.
+// DeliverAt is the header that holds a message's earliest delivery time, in Unix milliseconds.
 const DeliverAt = "x-deliver-at"
 
 // MessageID returns the message-id property, or "" if there is none.
@@ -21,8 +21,8 @@ func (v *View) MessageID() string {
 // deliveryTime is the AMQP 1.0 annotation that JMS clients use instead of DeliverAt.
 const deliveryTime = "x-opt-delivery-time"
 
-// RequestedDueTime returns the value of DeliverAt or, in an AMQP 1.0 message, of x-opt-delivery-time, with the name
-// that it was found under. It is cheap for a message that has neither.
+// RequestedDueTime returns the name and value of the DeliverAt header or, in an AMQP 1.0 message, of the x-opt-delivery-time
+// annotation. It is cheap if the message has neither.
 func (v *View) RequestedDueTime() (name string, value any, ok bool) {
 	if !v.amqp10 {
 		value, ok = v.DeliverAtHeader()

@@ -1,8 +1,8 @@
-// Package message reads and annotates the properties of a stored message. Every stored message has its properties
-// in the encoding of AMQP 0-9-1. Those of an AMQP 1.0 message hold only what the broker acts on (see package format10),
-// so a reader of other properties or of headers uses Of or Converted.
+// Package message reads and annotates the properties of a stored message. Properties are always stored in the AMQP 0-9-1
+// encoding. For an AMQP 1.0 message, they include only the fields that the broker acts on (see package format10). Use Of or
+// Converted to read its headers and remaining properties.
 //
-// The package is pure. It never changes the bytes that it is given, and a change keeps all other properties byte for byte.
+// The package is pure. It never modifies its input, and changing one property preserves all others byte for byte.
 package message
 
 import (
@@ -35,12 +35,12 @@ type View struct {
 	Encoded []byte // the properties that the view was made from
 
 	amqp10     bool             // the message was published with AMQP 1.0
-	extensions queue.Extensions // nil unless they hold more properties or headers
+	extensions queue.Extensions // set only if the extensions hold additional properties or headers
 	converted  *View            // the complete properties, made on first use
 }
 
-// Of returns a view of a valid message of any protocol. The embedded PropertyView shows m.Properties, whereas Header,
-// Headers and Property also read the sections of an AMQP 1.0 message and the annotations of modified outcomes.
+// Of returns a view of a valid message of any protocol. The embedded PropertyView covers only m.Properties. The methods
+// Header, Headers and Property also read AMQP 1.0 sections and annotations added by "modified" outcomes.
 func Of(m *queue.Message) View {
 	v, _ := Parse(m.Properties) // the view of invalid properties is empty
 	v.amqp10 = format10.Is(m)
@@ -50,7 +50,7 @@ func Of(m *queue.Message) View {
 	return v
 }
 
-// Converted returns m as a 0-9-1 consumer with the default frame size would get it.
+// Converted returns m in the form delivered to an AMQP 0-9-1 consumer that uses the default frame size.
 func Converted(m *queue.Message) queue.Message {
 	converted := *m
 	format10.To091(&converted, format10.DefaultPropertyBytes)
@@ -101,7 +101,7 @@ func (v *View) HasTimestamp() bool { return v.Present&wire.HasTimestamp != 0 }
 // HasUserID reports whether the publisher set the user-id property.
 func (v *View) HasUserID() bool { return v.Present&wire.HasUserID != 0 }
 
-// Headers decodes the headers. A view is only made of valid properties, so decoding cannot fail.
+// Headers decodes the headers. Decoding cannot fail, because a View's properties have been validated.
 func (v *View) Headers() topology.Arguments {
 	headers, err := v.complete().HeaderTable()
 	if err != nil {

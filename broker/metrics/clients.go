@@ -48,8 +48,8 @@ func (s *scrape) channelLengths() {
 	add("rabbitmq_channel_prefetch", "Prefetch limit shared by all consumers on the channel.", func(c *Channel) float64 { return float64(c.SharedPrefetch) })
 }
 
-// channelEvents adds the message counters of each channel. Unlike RabbitMQ, it has no exchange or queue label, which
-// would add work for every message.
+// channelEvents adds the message counters of each channel. It omits RabbitMQ's exchange and queue labels, because tracking
+// them would add work for every message.
 func (s *scrape) channelEvents(list []event) {
 	for _, e := range list {
 		if len(e.aggregated) == 0 {

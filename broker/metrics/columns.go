@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// column is a metric family with one series per object, such as a queue or channel. There can be hundreds of thousands,
-// so the lines are streamed instead of buffered.
+// column is a metric family with one series per object, such as a queue or channel. There can be hundreds of thousands of
+// series, so they are streamed instead of buffered.
 type column struct {
 	name, help string // a counter's name ends in _total
 	count      func() int
@@ -76,7 +76,7 @@ func appendLabel(line []byte, name, value string) []byte {
 	return append(append(append(append(line, name...), `="`...), value...), '"')
 }
 
-// appendValue writes a number as the client library does.
+// appendValue formats a number the same way as the Prometheus client library.
 func appendValue(line []byte, value float64, open bool) []byte {
 	digits := len(line)
 	line = strconv.AppendFloat(line, value, 'g', -1, 64)

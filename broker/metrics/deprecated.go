@@ -2,8 +2,7 @@ package metrics
 
 import dto "github.com/prometheus/client_model/go"
 
-// deprecatedNames maps the current name of each renamed metric to its released name.
-// docs/reference/deprecated-names.md lists them.
+// deprecatedNames maps each renamed metric to the name it had in earlier releases. See docs/reference/deprecated-names.md.
 var deprecatedNames = map[string]string{
 	"warren_cluster_level":                      "warren_level",
 	"warren_log_compacted_segments_total":       "warren_log_reclaimed_segments_total",
@@ -13,7 +12,7 @@ var deprecatedNames = map[string]string{
 	"warren_unconfirmed_bytes":                  "warren_unanswered_bytes",
 }
 
-// addDeprecated repeats each renamed family under its released name.
+// addDeprecated adds a copy of each renamed family under its deprecated name.
 func (f *Families) addDeprecated() {
 	for current, old := range deprecatedNames {
 		if family := f.byName[current]; family != nil {

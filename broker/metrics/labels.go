@@ -7,9 +7,9 @@ import (
 	"unicode/utf8"
 )
 
-// repairLabels makes label values valid UTF-8 and keeps different values different, because Prometheus rejects
-// duplicate series. The first release stored names that are not UTF-8. Their invalid bytes become U+FFFD,
-// followed by the byte in hexadecimal if two values would otherwise be equal.
+// repairLabels makes label values valid UTF-8, because the first release stored invalid names. Each invalid byte becomes
+// U+FFFD. If two distinct values would then collide, the byte is also appended in hexadecimal, because Prometheus rejects
+// duplicate series.
 func repairLabels(values iter.Seq[*string]) {
 	var suspect []*string
 	first, ambiguous := make(map[string]string), make(map[string]bool) // by repaired value

@@ -23,7 +23,7 @@ func (s *scrape) ledgers() {
 		"Dead-lettered messages of the queue that are no longer pending, by outcome.")
 }
 
-// ledgerClass adds a family for one class of counters. label is "" if the class has only one.
+// ledgerClass adds a metric family for one class of counters. label is "" if the class has only one counter.
 func (s *scrape) ledgerClass(class queue.CounterClass, name, label, help string) {
 	counts := sync.OnceValue(func() (list []ledgerCount) {
 		queues := s.queues()

@@ -116,7 +116,7 @@ var deadLetterHelp = map[stats.Death]string{
 	stats.Arrived:       "Dead-lettered messages that their target queues have confirmed.",
 }
 
-// deadLetters adds RabbitMQ's dead-letter counters by queue type and reason. Warren always dead-letters at least once.
+// deadLetters adds RabbitMQ's dead-letter counters by queue type and reason. Warren's strategy is always at-least-once.
 func (f *Families) deadLetters(s *stats.Node) {
 	for _, t := range []stats.QueueType{stats.Classic, stats.Quorum} {
 		for _, d := range []stats.Death{stats.MaxLen, stats.Expired, stats.Rejected, stats.DeliveryLimit, stats.Arrived} {
@@ -128,7 +128,7 @@ func (f *Families) deadLetters(s *stats.Node) {
 			}
 		}
 	}
-	// RabbitMQ counts the QoS 0 messages that it drops for a slow MQTT subscriber in the same family.
+	// RabbitMQ also uses this family to count QoS 0 messages dropped for slow MQTT subscribers.
 	f.Counter("rabbitmq_global_messages_dead_lettered_maxlen_total", deadLetterHelp[stats.MaxLen], s.DeadLetters(stats.MQTTQoS0, stats.Disabled, stats.MaxLen),
 		"queue_type", queueTypeLabel(stats.MQTTQoS0), "dead_letter_strategy", stats.Disabled.String())
 }

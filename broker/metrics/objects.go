@@ -33,17 +33,17 @@ type Queue struct {
 	Consumers      int
 	Capacity       float64 // fraction of recent time in which no message waited for a consumer
 	Memory         uint64  // memory use
-	InMemory       bool    // its messages are in the memory of one node
+	InMemory       bool    // the queue's messages are held in one node's memory
 	Paused         bool
-	Grouped        bool        // it has message groups
+	Grouped        bool        // the queue uses message groups
 	KeysOwned      uint64      // group keys owned by consumers
-	KeyWaiting     uint64      // messages that wait for their key
+	KeyWaiting     uint64      // messages waiting for their group key to become free
 	Duplicates     uint64      // dropped by deduplication
 	WindowIDs      uint64      // IDs in its deduplication windows
 	Spilled        uint64      // messages that an InMemory queue has moved to disk
-	SpilledBytes   uint64      // their size
+	SpilledBytes   uint64      // total size of the spilled messages
 	Scheduled      uint64      // messages that are not due yet
-	Oldest         time.Time   // when its first message was published; zero without one
+	Oldest         time.Time   // publish time of the first message; zero if the queue is empty
 	Unread         uint64      // for a stream, the lag of the slowest consumer
 	Published      uint64      // messages ever enqueued
 	Events         stats.Tally // since this node became leader
@@ -97,7 +97,7 @@ var families = []family{
 	{"ra_metrics", func(s *scrape) { s.s.cfg.Replication(&s.Families) }},
 }
 
-// clusterFamilies are only in /metrics/detailed, with a prefix of their own.
+// clusterFamilies are served only by /metrics/detailed and use a separate name prefix.
 var clusterFamilies = []family{
 	{"vhost_status", (*scrape).vhostStatus},
 	{"exchange_bindings", (*scrape).exchangeBindings},
@@ -148,7 +148,7 @@ func (s *scrape) perObject(url.Values) error {
 	s.messages(s.s.cfg.Stats)
 	s.state(s.node())
 	for _, family := range families {
-		if family.name != "queue_consumer_count" { // it is in queue_metrics
+		if family.name != "queue_consumer_count" { // already included in queue_metrics
 			family.add(s)
 		}
 	}

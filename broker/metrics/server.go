@@ -39,7 +39,7 @@ const (
 
 // Health holds the node's health probes. Each returns nil if the node is healthy.
 type Health struct {
-	Live    func() error // must not depend on other nodes, because a failure restarts this one
+	Live    func() error // must not depend on other nodes, because a failed probe restarts this node
 	Ready   func() error // the node can serve clients
 	Started func() error // the node has been ready at least once
 }

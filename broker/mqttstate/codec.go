@@ -2,7 +2,7 @@ package mqttstate
 
 import "fmt"
 
-// formatVersion begins an encoded batch or snapshot.
+// formatVersion is written at the start of every encoded batch and snapshot.
 const formatVersion = 1
 
 // The kinds of commands. The numbers are stored in the log.
@@ -39,7 +39,7 @@ func AppendCommand(buf []byte, command Command) []byte {
 	return c.buf
 }
 
-// DecodeBatch decodes a header and the commands that follow it. The result does not refer to buf.
+// DecodeBatch decodes a header and the commands that follow it. The result does not alias buf.
 func DecodeBatch(buf []byte) (*Batch, error) {
 	c, b := coder{buf: buf, decoding: true}, new(Batch)
 	for c.header(&b.Header); len(c.buf) > 0; {
@@ -88,7 +88,7 @@ func kindOf(command Command) uint8 {
 	panic(fmt.Sprintf("mqttstate: cannot encode a command of type %T", command))
 }
 
-// command encodes in, or decodes a command of the given kind.
+// command encodes the given command or, when decoding, reads a command of the given kind.
 func (c *coder) command(kind uint8, in Command) Command {
 	switch kind {
 	case kindOpen:

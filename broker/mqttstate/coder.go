@@ -41,7 +41,7 @@ func number[T ~uint8 | ~uint16 | ~uint32 | ~uint64 | ~int64](c *coder, v *T) {
 	*v, c.buf = T(n), c.buf[size:]
 }
 
-// length codes the length of a string or list. A decoded length is at most the number of remaining bytes.
+// length encodes or decodes the length of a string or list. A decoded length never exceeds the remaining input.
 func (c *coder) length(n int) int {
 	v := uint64(n)
 	number(c, &v)
@@ -71,7 +71,7 @@ func (c *coder) flag(v *bool) {
 	}
 }
 
-// text codes a string or a byte slice. Decoding copies, so that the state does not pin log entries.
+// text encodes or decodes a string or byte slice. Decoding makes a copy, so that the state does not pin log entries.
 func text[T string | []byte](c *coder, v *T) {
 	switch n := c.length(len(*v)); {
 	case !c.decoding:
@@ -103,7 +103,7 @@ func (c *coder) time(v *time.Time) {
 	}
 }
 
-// list codes a slice. A decoded slice grows with its elements, so a false length allocates nothing.
+// list encodes or decodes a slice. Decoding does not preallocate, so a corrupt length cannot cause a large allocation.
 func list[T any](c *coder, v *[]T, element func(*coder, *T)) {
 	n := c.length(len(*v))
 	for i := 0; i < n && !c.failed; i++ {

@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Batch is a sequence of commands from one process, with everything that they need from outside the state.
+// Batch is a sequence of commands from one process, together with their external inputs, such as the current time.
 type Batch struct {
 	Header
 	Commands []Command
@@ -25,9 +25,10 @@ type Command interface {
 	apply(*change) (Result, error)
 }
 
-// Open connects a client to its session and evicts the previous owner. The previous will is released, unless the
-// session is resumed and the will has a delay. A previous session ends if CleanStart is set or it has expired.
-// CleanStart also deletes a durable session queue that has no record, such as one imported from RabbitMQ.
+// Open connects a client to its session and evicts the previous owner. The previous owner's will message is released for
+// publishing, unless the session is resumed and the will has a delay. An existing session ends if it has expired or
+// CleanStart is set. CleanStart also deletes a durable session queue that has no session record, such as a queue imported
+// from RabbitMQ.
 type Open struct {
 	Key
 	Connection string // unique within the process
@@ -38,8 +39,8 @@ type Open struct {
 	Will       *Will
 }
 
-// Update changes a connected session. Removals are applied before additions. It is idempotent, and changes nothing
-// if it fails, except that a fenced Leave still deletes the queue of a shared subscription without members.
+// Update changes a connected session, applying removals before additions. It is idempotent. A failed Update changes nothing,
+// except that Leave deletes the queue of a shared subscription with no members even on ErrFenced.
 type Update struct {
 	Key
 	Generation uint64
@@ -48,8 +49,8 @@ type Update struct {
 	Release    []Delivery // outbound PUBREC
 	Pin        []Pinned
 	Complete   []Delivery // removes released and pinned deliveries, after their acknowledgement is committed
-	// CompleteBelow, if its Queue is set, completes the deliveries of that queue with a lower Seq and those of
-	// every other queue. They remain when a connection fails between an acknowledgement and its Complete.
+	// CompleteBelow, if its Queue is set, completes that queue's deliveries with a lower Seq, and all deliveries of other
+	// queues. Such deliveries are left over when a connection fails after an acknowledgement but before Complete.
 	CompleteBelow Delivery
 	Join          []Share // replaces the options of an existing subscription
 	Leave         []Share // only Name and Filter are used
@@ -57,8 +58,8 @@ type Update struct {
 	HasQueue      bool // sets Session.HasQueue
 }
 
-// Close disconnects a session. With an expiry of 0 the session ends. A will that is not dropped is released after
-// its delay, or when the session ends if that is earlier.
+// Close disconnects a session, and ends it if the expiry is 0. Unless the will message is dropped, it is released for
+// publishing when its delay elapses or the session ends, whichever comes first.
 type Close struct {
 	Key
 	Generation uint64
@@ -66,15 +67,15 @@ type Close struct {
 	Expiry     *uint32 // nil leaves it unchanged
 }
 
-// Abort undoes the effect of an Open whose result did not reach the client: if the connection owns the session,
-// the session is closed without its will. A Store submits it by itself.
+// Abort undoes an Open whose result did not reach the client. If the connection owns the session, the session is closed
+// without publishing its will. The Store submits Abort automatically.
 type Abort struct {
 	Key
 	Connection string
 }
 
-// Remove ends a session whatever its owner, and releases its will. It deletes the session's durable queue even if
-// there is no record.
+// Remove ends a session regardless of its owner, and releases its will message for publishing. It deletes the session's
+// durable queue even if there is no session record.
 type Remove struct{ Key }
 
 // Retain stores a retained message. An empty payload clears the topic.
@@ -105,8 +106,8 @@ type Unclaim struct {
 // Abandon disconnects the sessions of a process that has exited or was declared dead.
 type Abandon struct{ Process Process }
 
-// Expire releases the delayed wills, and removes the sessions and retained messages, that are due. One command
-// handles at most 1024 of them.
+// Expire releases delayed wills that are due, and removes expired sessions and retained messages. One command handles at most
+// 1024 items.
 type Expire struct{}
 
 // WillsPublished removes pending wills by their IDs.
@@ -125,7 +126,7 @@ type Result struct {
 	Resumed  bool     // Open: the session existed
 	Removed  bool     // Remove, and Retain with an empty payload: something was removed
 	Handover Handover // Claim
-	Kept     bool     // RestoreRetained and RestoreSession: an existing one was left unchanged
+	Kept     bool     // RestoreRetained, RestoreSession: the existing message or session was kept
 }
 
 // Outcome is the result of a command, or its error.

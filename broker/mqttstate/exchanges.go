@@ -7,16 +7,16 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// A restored session must recognize the messages that it had received before the backup. It must also never reuse a
-// stamp that the original session issued after the backup, because a queue that was not restored would drop the message.
-// So the session gets a new producer ID that shares only its first half with the original. The exchanges from the
-// backup are stamped with that half alone, and have restoredNumber set in their numbers.
+// A restored session must recognize the messages that it received before the backup. It must also never reuse a stamp that
+// the original session issued after the backup, because a queue that was not restored would drop the message as a duplicate.
+// So the session gets a new producer ID that shares only its first half with the original. QoS flows from the backup are
+// stamped with only that half, and their numbers have the restoredNumber bit set.
 const (
 	sharedProducerBytes = 8
 	restoredNumber      = 1 << 63
 )
 
-// Exchanges are the unfinished QoS 1 and 2 exchanges of a session in a backup.
+// Exchanges holds a backed-up session's unfinished QoS 1 and 2 flows. They are unrelated to AMQP exchanges.
 type Exchanges struct {
 	Producer   queue.ProducerID // as returned by RestoredStamp
 	NextNumber uint64
@@ -25,16 +25,16 @@ type Exchanges struct {
 	Pinned     []Pinned
 }
 
-// IsRestored reports whether the number of an inbound exchange comes from a backup.
+// IsRestored reports whether the number of an inbound QoS flow comes from a backup.
 func IsRestored(number uint64) bool { return number&restoredNumber != 0 }
 
-// RestoredStamp returns the stamp that an inbound exchange has in a backup, and after any number of restores.
+// RestoredStamp returns the stamp to store in a backup for an inbound QoS flow. The stamp is stable across restores.
 func RestoredStamp(producer queue.ProducerID, number uint64) queue.StoredStamp {
 	clear(producer[sharedProducerBytes:])
 	return queue.StoredStamp{Producer: producer, Number: number | restoredNumber}
 }
 
-// Exchanges copies the session's unfinished exchanges. It returns nil if there are none.
+// Exchanges returns a copy of the session's unfinished QoS flows, or nil if there are none.
 func (s *Session) Exchanges() *Exchanges {
 	if len(s.Inbound)+len(s.Released)+len(s.Pinned) == 0 {
 		return nil
@@ -49,7 +49,7 @@ func (s *Session) Exchanges() *Exchanges {
 	return x
 }
 
-// MoveOutbound assigns the outbound exchanges of one queue to another, and drops those of all other queues.
+// MoveOutbound reassigns one queue's outbound QoS flows to another queue, and drops the flows of all other queues.
 func (x *Exchanges) MoveOutbound(from, to queue.ID) {
 	x.Released = slices.DeleteFunc(x.Released, func(d Delivery) bool { return d.Queue != from })
 	x.Pinned = slices.DeleteFunc(x.Pinned, func(p Pinned) bool { return p.Queue != from })
@@ -61,7 +61,7 @@ func (x *Exchanges) MoveOutbound(from, to queue.ID) {
 	}
 }
 
-// Validate checks the limits of a session. The receiver may be nil.
+// Validate checks x against the per-session limits. x may be nil.
 func (x *Exchanges) Validate() error {
 	switch {
 	case x == nil:
@@ -76,13 +76,12 @@ func (x *Exchanges) Validate() error {
 	return nil
 }
 
-// unknownTo reports whether s is neither the session that the exchanges came from nor a restored copy. The receiver may
-// be nil.
+// unknownTo reports whether s is neither the session that x came from nor a restored copy of that session. x may be nil.
 func (x *Exchanges) unknownTo(s *Session) bool {
 	return x != nil && RestoredStamp(s.Producer, 0) != RestoredStamp(x.Producer, 0)
 }
 
-// addTo gives the exchanges to a new session. The receiver may be nil.
+// addTo adds the QoS flows in x to a new session. x may be nil.
 func (x *Exchanges) addTo(s *Session) {
 	if x == nil {
 		return

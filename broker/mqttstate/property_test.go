@@ -105,7 +105,7 @@ func TestReplicasAgree(t *testing.T) {
 	t.Logf("seed %d", *seed)
 	rng := rand.New(rand.NewPCG(*seed, 0))
 	a, b, history := New(), New(), sha256.New()
-	owners := make(map[Key]Owner) // according to results and evictions alone
+	owners := make(map[Key]Owner) // derived only from results and evictions
 	for step := range 3000 {
 		batch := randomBatch(rng, a, step)
 		decoded, err := DecodeBatch(encodeBatch(batch))

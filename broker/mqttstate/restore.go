@@ -10,7 +10,7 @@ import (
 type RestoreRetained struct {
 	VHost     string
 	Retained  Retained
-	Overwrite bool // replace a different message for the topic, instead of keeping it
+	Overwrite bool // replace the topic's existing retained message if it differs
 }
 
 // RestoreSession creates a disconnected session from a backup. It needs cluster level 3. The session gets a new

@@ -47,7 +47,7 @@ func TestRestoredSessionIsResumedAndReplacesOnlyOnRequest(t *testing.T) {
 	m.refuse(r, ErrInvalid)
 }
 
-// TestReplicasAgree pins the encoding of its commands, so the restore commands are mixed with them here.
+// This test adds the restore commands to those of TestReplicasAgree, whose checksum must not change.
 func TestReplicasAgreeOnRestores(t *testing.T) {
 	rng, a, b := rand.New(rand.NewPCG(1, 2)), New(), New()
 	for step := range 1000 {

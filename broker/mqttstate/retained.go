@@ -32,7 +32,7 @@ func (m *Message) validate() error {
 	return nil
 }
 
-// retain stores or clears a retained message. A replacement that is no larger succeeds even above the limits.
+// retain stores or clears a retained message. The limits never prevent replacing a message with one that is no larger.
 func (c *change) retain(vhost string, m Message) (Result, error) {
 	if len(m.Payload) == 0 {
 		return Result{Removed: c.removeRetained(vhost, m.Topic)}, nil
@@ -91,8 +91,8 @@ func (s *State) removeRetained(vhost, topic string) (found bool) {
 	return true
 }
 
-// Retained iterates over the retained messages of a virtual host in topic order, starting at the topic from.
-// It includes expired messages that Expire has not removed yet.
+// Retained iterates over the retained messages of a virtual host in topic order, starting at the given topic. It includes
+// expired messages that Expire has not removed yet.
 func (s *State) Retained(vhost, from string) iter.Seq[*Retained] {
 	return func(yield func(*Retained) bool) {
 		if topics := s.retained[vhost]; topics != nil {

@@ -53,8 +53,8 @@ func (o Open) validate(c *change) error {
 	return c.checkVHost(o.VHost)
 }
 
-// checkSessionLimits decides whether old, which may be nil, can be replaced by a session with the given will.
-// Pending wills count as sessions, so that they cannot accumulate without bound while they cannot be published.
+// checkSessionLimits checks that the limits allow replacing old, which may be nil, with a session that has the given will.
+// Pending wills count as sessions, which bounds their number while publishing is unavailable.
 func (c *change) checkSessionLimits(old *Session, will *Will) error {
 	count := int64(c.sessions.Len() + c.wills.Len())
 	if old != nil && (old.Will == nil || !c.HasPendingWill(old.Key)) {
@@ -151,10 +151,10 @@ func (c *change) disconnect(s *Session) {
 	c.modify(s, func() { s.Owner, s.Disconnected = Owner{}, c.Now })
 }
 
-// advance releases the will of a disconnected session and ends the session, if they are due. It reports whether
-// the session ended.
+// advance handles a disconnected session's deadlines: it releases the will if its delay has elapsed, and ends the session if
+// it has expired. It reports whether the session ended.
 func (c *change) advance(s *Session) (ended bool) {
-	// A zero interval is due even if this batch's clock is behind the one that disconnected the session.
+	// A zero interval is always due, even if this batch's time is earlier than the session's disconnect time.
 	due := func(seconds uint32) bool { return seconds == 0 || !c.Now.Before(after(s.Disconnected, seconds)) }
 	if s.Expiry != NeverExpires && due(s.Expiry) {
 		c.end(s)
@@ -233,8 +233,8 @@ func (s *State) Session(k Key) (*Session, bool) {
 	return nil, false
 }
 
-// Sessions iterates over the sessions of from's virtual host, in order, starting at from's client ID. The records
-// are borrowed: use Clone to keep one.
+// Sessions iterates in order over the sessions in from.VHost, starting at from.ClientID. The caller must not retain a yielded
+// record without calling Clone.
 func (s *State) Sessions(from Key) iter.Seq[*Session] {
 	return func(yield func(*Session) bool) {
 		s.sessions.AscendGreaterOrEqual(&Session{Key: from}, func(session *Session) bool {

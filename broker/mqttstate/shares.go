@@ -7,9 +7,9 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// maxClaims bounds the claims of a shared subscription. A claim stays behind when a node fails between the
-// acknowledgement and Unclaim. At the limit the oldest claim is dropped. If its handover was still in progress,
-// its message can be delivered twice, but it is not lost.
+// maxClaims limits the open claims of a shared subscription. A claim leaks if a node fails between the acknowledgement and
+// Unclaim. At the limit, the oldest claim is dropped. If that claim's handover was still in progress, the message may be
+// delivered twice, but is not lost.
 const maxClaims = 1 << 14
 
 type shareKey struct{ vhost, name, filter string }
@@ -29,7 +29,7 @@ type claim struct {
 	stamp    queue.Stamp
 }
 
-// Members returns the number of sessions that have a shared subscription.
+// Members returns the number of sessions that have joined the given shared subscription.
 func (s *State) Members(vhost, name, filter string) int {
 	if sh := s.shares[shareKey{vhost, name, filter}]; sh != nil {
 		return sh.members
@@ -84,9 +84,9 @@ func (cl Claim) apply(c *change) (Result, error) {
 	return Result{Handover: Handover{won.clientID, won.stamp, winner == nil || winner.Producer != won.session}}, nil
 }
 
-// nextStamp returns the stamp of a new claim. Its floor is the oldest open claim of the same producer. The producer
-// changes before that claim can be dropped, because a higher floor would make queues discard its message. The
-// change also keeps a claim that stays behind from holding the floor down forever.
+// nextStamp returns the stamp for a new claim. The stamp's floor is the oldest open claim with the same producer ID. The
+// producer ID is rotated before that claim can be dropped, because raising the floor would make queues discard the claim's
+// message. Rotation also prevents a leaked claim from pinning the floor forever.
 func (c *change) nextStamp(sh *share) queue.Stamp {
 	if sh.producer == (queue.ProducerID{}) || sh.issued >= maxClaims {
 		sh.producer, sh.issued = c.newProducer(), 0

@@ -29,7 +29,7 @@ type retainedEntry struct {
 	messages []*Retained
 }
 
-// Snapshot encodes the state. Equal states give equal bytes, and a state that was never used gives none.
+// Snapshot encodes the state deterministically. The encoding of a state that was never used is empty.
 func (s *State) Snapshot() []byte {
 	if s.serial == 0 && s.retainedCount == 0 {
 		return nil
@@ -48,13 +48,13 @@ func (s *State) Snapshot() []byte {
 	for _, vhost := range slices.Sorted(maps.Keys(s.retained)) {
 		snap.retained = append(snap.retained, retainedEntry{vhost, slices.Collect(s.Retained(vhost, ""))})
 	}
-	// The estimate avoids most copying while the buffer grows.
+	// Preallocate the estimated size, to avoid most reallocations.
 	c := coder{buf: make([]byte, 0, s.retainedBytes+s.willBytes+20*s.retainedCount+128*int64(s.sessions.Len()))}
 	c.snapshot(&snap)
 	return c.buf
 }
 
-// Restore decodes a snapshot. The result does not refer to buf.
+// Restore decodes a snapshot. The result does not alias buf.
 func Restore(buf []byte) (*State, error) {
 	s := New()
 	if len(buf) == 0 {

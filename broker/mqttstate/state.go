@@ -101,8 +101,8 @@ func (s *State) DeleteVHost(name string) []Eviction {
 	return c.effects.Evictions
 }
 
-// Recover prepares the state for use after a forced recovery. The lost part of the log may have issued numbers that
-// queues remember, and they would drop a new message with such a number as a duplicate. So all counters jump ahead.
+// Recover advances all counters after a forced recovery. The lost log entries may have issued numbers that queues still
+// remember, and a queue would drop a new message with a reused number as a duplicate.
 func (s *State) Recover() {
 	const jump = 1 << 40
 	if s.serial == 0 {
@@ -136,8 +136,8 @@ func (s *State) Stats() Stats {
 // Processes lists the processes that own sessions, in no particular order.
 func (s *State) Processes() []Process { return slices.Collect(maps.Keys(s.owned)) }
 
-// EvictedSince lists the connections of a process that own a session in old but not in s. It replaces the
-// evictions of the log entries that a node skips when it installs a snapshot.
+// EvictedSince lists the connections of process p that own a session in the old state but not in s. A node that installs a
+// snapshot uses it to reconstruct the evictions from the skipped log entries.
 func (s *State) EvictedSince(old *State, p Process) (evictions []Eviction) {
 	for before := range old.owned[p] {
 		reason := Removed

@@ -227,7 +227,7 @@ func TestTheFirstClaimWins(t *testing.T) {
 		t.Error("the claim passed to a later session with the same client ID")
 	}
 
-	// No floor passes the first claim, even when that claim is dropped at the limit.
+	// No stamp's floor may exceed the first claim, even after that claim is dropped at the limit.
 	m.shares[shareKey{"/", "g", "f"}].issued = maxClaims - 5
 	for seq := uint64(3); seq < 20; seq++ {
 		if s := claim(bob, seq).Stamp; s.Producer == first.Stamp.Producer && (s.Floor > first.Stamp.Number || seq > 10) {

@@ -8,35 +8,35 @@ import (
 
 // Store is a node's access to the replicated State. It adds the Header to commands.
 type Store interface {
-	// Submit queues a command and never blocks. A node's commands are applied in the order of the calls, each at
-	// most once. c is not retained, but the Store may keep what it points to.
+	// Submit queues a command and never blocks. A node's commands are applied in the order submitted, each at most once. c
+	// itself is not retained, but the Store may retain data that c points to.
 	//
-	// done may be nil. It is called once, possibly before Submit returns, and must not block. Calls are in order,
-	// except that Open, Remove and Retain complete later, when Sync on any node would show them.
+	// done may be nil. It is called once, possibly before Submit returns, and must not block. Callbacks run in order, except
+	// that those for Open, Remove and Retain wait until the change is visible after a Sync on any node.
 	//
-	// After ErrUnavailable the outcome is unknown, but the command is never applied after a later one and is safe
-	// to repeat. The Store itself retries Close until it is applied, and aborts an Open with an unknown outcome.
+	// After ErrUnavailable the outcome is unknown, but the command is never applied after a later one and is safe to repeat.
+	// The Store itself retries Close until it is applied, and aborts an Open with an unknown outcome.
 	Submit(c Command, done func(Result, error))
 	// Apply submits a command and waits for its result. It aborts an Open if ctx ends first.
 	Apply(ctx context.Context, c Command) (Result, error)
-	// Sync returns when Read shows every Open, Remove and Retain that completed on any node before the call.
-	// It normally needs no round trip.
+	// Sync blocks until Read reflects every Open, Remove and Retain that completed on any node before the call. It normally
+	// needs no round trip.
 	Sync(ctx context.Context) error
-	// Read calls read with the local copy while holding a read lock. read must not block or keep the State.
+	// Read passes the local State to the callback under a read lock. The callback must not block or retain the State.
 	Read(read func(*State))
-	// Watch registers a callback for the connections of this process that lose their sessions. An eviction can
-	// arrive before the result of the connection's Open. evicted must not block or call Apply or Watch.
+	// Watch registers a callback that runs when a connection in this process loses its session. An eviction can arrive before
+	// the result of the connection's Open. The callback must not block or call Apply or Watch.
 	Watch(evicted func(Eviction))
-	// AwaitWills returns when the client has no pending will.
+	// AwaitWills blocks until the client has no pending will message.
 	AwaitWills(ctx context.Context, k Key) error
 }
 
-// matchPiece is how many topics MatchRetained examines under one lock.
+// matchPiece is the number of topics that MatchRetained examines each time it takes the lock.
 const matchPiece = 256
 
-// MatchRetained iterates in topic order over the retained messages that match a valid filter and have not expired at
-// now. The empty filter matches every topic. It holds the Store's lock for one short piece at a time, and never
-// while it yields.
+// MatchRetained iterates in topic order over the unexpired retained messages that match filter, which must be valid. The
+// empty filter matches every topic. The iterator takes the Store's lock for one small batch at a time, and never holds it
+// while yielding.
 func MatchRetained(store Store, vhost, filter string, now time.Time) iter.Seq[*Retained] {
 	return func(yield func(*Retained) bool) {
 		var piece []*Retained

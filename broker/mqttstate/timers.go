@@ -37,7 +37,7 @@ func retainedTimer(vhost string, r *Retained) (timer, bool) {
 	return timer{at: r.ExpiresAt().UnixMilli(), retained: true, key: Key{vhost, r.Topic}}, r.Expiry != 0
 }
 
-// Due reports whether an Expire command at now would change anything.
+// Due reports whether an Expire command would change anything at the given time.
 func (s *State) Due(now time.Time) bool {
 	t, ok := s.timers.Min()
 	return ok && t.at <= now.UnixMilli()

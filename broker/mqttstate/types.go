@@ -58,7 +58,7 @@ type Limits struct {
 // size that nodes accept.
 const MaxRetainedBytes = 1 << 30
 
-// WithDefaults returns the effective limits. They travel in each Batch, so that replicas agree on them even if
+// WithDefaults returns the effective limits. Each Batch includes the limits, so that replicas apply the same values even if
 // their settings or versions differ.
 func (l Limits) WithDefaults() Limits {
 	return Limits{
@@ -80,7 +80,7 @@ func (k Key) Compare(other Key) int {
 	return strings.Compare(k.ClientID, other.ClientID)
 }
 
-// Process is one run of a node.
+// Process identifies a node's process. It changes when the node restarts.
 type Process struct {
 	Node  string // ServerID
 	Epoch uint64
@@ -121,7 +121,7 @@ func (r *Retained) ExpiresAt() time.Time {
 	return after(r.Stored, r.Expiry)
 }
 
-// Expired reports whether the message has expired at now.
+// Expired reports whether the message has expired by the given time.
 func (r *Retained) Expired(now time.Time) bool { return r.Expiry != 0 && !now.Before(r.ExpiresAt()) }
 
 // Will is a client's will message. It is immutable.
@@ -129,7 +129,7 @@ type Will struct {
 	Message
 	Retain bool
 	Delay  uint32 // Will Delay Interval in seconds
-	// InternalUser says that the cluster stores the user's permissions, so they can be checked without the client.
+	// InternalUser is set if the cluster stores the user's permissions, so they can be checked after the client is gone.
 	InternalUser bool
 }
 

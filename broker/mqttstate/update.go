@@ -112,7 +112,7 @@ func removeSorted[T any](list []T, v T, compare func(a, b T) int) []T {
 	case !found:
 		return list
 	case len(list) == 1:
-		return nil // frees the array of an idle session
+		return nil // free the backing array while the session is idle
 	case i == 0:
 		return list[1:] // the usual case, since messages complete in order
 	}

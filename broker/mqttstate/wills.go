@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// PendingWill is a will that is released and not yet known to be published. It is immutable.
+// PendingWill is a will message that is due but not yet known to have been published. It is immutable.
 type PendingWill struct {
 	Key
 	ID          uint64 // grows in the order of release
@@ -19,8 +19,8 @@ func (c *change) dropWill(s *Session) {
 	c.modify(s, func() { s.Will = nil })
 }
 
-// releaseWill makes the will of s pending, if it has one. Retaining it here, and not when it is published, keeps it
-// from overwriting a message that the client retains after it has reconnected.
+// releaseWill moves the will of s, if any, to the pending list. A retained will is stored now instead of at publish time, so
+// that it cannot overwrite a retained message that the client sends after reconnecting.
 func (c *change) releaseWill(s *Session) {
 	if s.Will == nil {
 		return
@@ -65,7 +65,7 @@ func (s *State) removeWill(id uint64) {
 // HasPendingWill reports whether a will of the client is pending.
 func (s *State) HasPendingWill(k Key) bool { return s.pendingWills[k] > 0 }
 
-// PendingWills iterates over the pending wills in the order of release, starting at the ID from.
+// PendingWills iterates over the pending wills in release order, starting at the given ID.
 func (s *State) PendingWills(from uint64) iter.Seq[*PendingWill] {
 	return func(yield func(*PendingWill) bool) { s.wills.AscendGreaterOrEqual(&PendingWill{ID: from}, yield) }
 }

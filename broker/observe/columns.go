@@ -16,7 +16,7 @@ type Column struct {
 	Of      func(group uint64, f *leader.Figures) float64 // for Figure, Age and Average: the current value
 	Sampled int                                           // for Rate and the averages: a column of stats.QueueSchema
 	Samples stats.Range                                   // for the averages, which are 0 without samples
-	OnDisk  bool                                          // for Rate and the averages: 0 for the transient queues of group 0
+	OnDisk  bool                                          // for Rate and the averages: if set, transient queues (group 0) report 0
 
 	// For HeadTimestamp.
 	VHosts []string              // only messages of these vhosts are read
@@ -42,7 +42,7 @@ const (
 // Averages reports whether the column depends on Samples.
 func (c *Column) Averages() bool { return c.Kind == Average || c.Kind == AverageRate }
 
-// Idle reports whether a queue that last changed in the given second is idle. 0 means unknown.
+// Idle reports whether a queue is idle. changed is the Unix time of the queue's last change, or 0 if unknown.
 func Idle(changed int64, now time.Time) bool {
 	return changed > 0 && now.Unix()-changed > stats.RateWindow
 }
@@ -72,8 +72,8 @@ func (r *Recorder) Column(ctx context.Context, c Column) map[uint64]leader.Colum
 	return groups
 }
 
-// applySamples completes the values that the engines reported. A queue without samples has not changed
-// since this node leads it, so its average is its current value.
+// applySamples combines the engines' values with the recorded samples. A queue without samples has not changed since this
+// node became its leader, so its average equals its current value.
 func (r *Recorder) applySamples(c *Column, groups map[uint64]leader.Column) {
 	if c.Kind == Capacity {
 		for group, g := range groups {

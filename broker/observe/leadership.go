@@ -30,7 +30,7 @@ func (l *leadership) unchanged(group uint64, e *leader.Engine) bool {
 }
 
 // update records the groups that this node now leads. It returns the message counts of gained groups minus those of lost
-// groups. A negative result wraps around as a uint64, as do the samples shifted by it.
+// groups. A negative difference wraps around as a uint64, and so do the samples that it is added to.
 func (l *leadership) update(now map[uint64]led) (moved lengths) {
 	moved = make(lengths)
 	for group, g := range l.groups {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// If the context ends while a query is running, the caller still waits for it. Returning early would be a data race.
+// The caller waits for a running query even if the context is canceled. Returning early would be a data race.
 func TestRunningQueryIsAwaitedAfterCancel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := New(Config{})

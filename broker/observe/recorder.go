@@ -25,8 +25,8 @@ type Config struct {
 	HasVHost func(name string) bool           // if nil, every vhost is assumed to exist
 
 	// Global is the retention for the node and its virtual hosts (default 1 hour), and Detailed for individual objects
-	// (default 10 minutes). The samples needed for rates are always kept. If more than Busy queues of a group (default
-	// 10,000) change in one second, only those samples are kept for them.
+	// (default 10 minutes). The samples needed for rates are always kept. If the number of a group's queues that change in
+	// one second exceeds Busy (default 10,000), those queues keep only the samples needed for rates.
 	Global, Detailed stats.Retention
 	Busy             int
 }
@@ -68,7 +68,7 @@ type record struct {
 	group         uint64 // the group in which it was last seen
 }
 
-// query is a query for the Run goroutine, which owns the samples.
+// query is a request to the Run goroutine, which owns the samples.
 type query struct {
 	f    func()
 	done chan struct{}
@@ -120,8 +120,8 @@ func untilNext(now time.Time) time.Duration {
 	return now.Truncate(time.Second).Add(time.Second).Sub(now)
 }
 
-// with runs f on the Run goroutine. It returns false if ctx ends before f starts. Once f has started, with always waits
-// for it, because f writes the caller's variables.
+// with runs f on the Run goroutine. It returns false if ctx is done before f starts. Otherwise it always waits for f to
+// finish, because f writes to the caller's variables.
 func (r *Recorder) with(ctx context.Context, f func()) bool {
 	a := query{f, make(chan struct{})}
 	select {
@@ -212,8 +212,8 @@ func (r *Recorder) note(group uint64, f *leader.Figures, second int64, keep stat
 	q.Add(second, f.Row(), keep)
 }
 
-// baselineRow returns a queue's baseline row from before the first change seen by this leader. It excludes all events and
-// all messages published since then.
+// baselineRow returns a queue's sample row as it was before the first change seen by this leader, without any later events or
+// published messages.
 func baselineRow(f *leader.Figures) []uint64 {
 	e := &f.Events
 	came := f.Ready + f.Unacked + e[stats.Ack] + e[stats.DeliverNoAck] + e[stats.GetNoAck]

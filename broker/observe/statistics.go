@@ -17,7 +17,7 @@ type Queue struct {
 	Changed int64         // Unix time of the last known activity
 }
 
-// Queues returns the statistics of those given queues that this node leads, in no particular order.
+// Queues returns statistics for the given queues, in no particular order. It omits queues that this node does not lead.
 func (r *Recorder) Queues(ctx context.Context, ids []queue.ID, ranges *stats.Ranges) []Queue {
 	var list []leader.Figures
 	for _, e := range r.cfg.Engines() {
@@ -48,12 +48,12 @@ func (r *Recorder) Values(ctx context.Context, ages bool, of func(group uint64, 
 	return r.values(ctx, Column{Kind: Figure, Of: of})
 }
 
-// Rates is like Values for the growth per second of a column of stats.QueueSchema.
+// Rates is like Values, but returns the per-second rate of a stats.QueueSchema column.
 func (r *Recorder) Rates(ctx context.Context, column int) []leader.Value {
 	return r.values(ctx, Column{Kind: Rate, Sampled: column})
 }
 
-// Capacities is like Values for Queue.Served.
+// Capacities is like Values, but returns each queue's consumer capacity (Queue.Served).
 func (r *Recorder) Capacities(ctx context.Context) []leader.Value {
 	return r.values(ctx, Column{Kind: Capacity})
 }
@@ -65,7 +65,7 @@ func (r *Recorder) values(ctx context.Context, c Column) (list []leader.Value) {
 	return list
 }
 
-// readyIfConsumed is one more than the ready messages of a queue, or 0 if it has no consumers.
+// readyIfConsumed returns the queue's ready count plus 1, or 0 if the queue has no consumers.
 func readyIfConsumed(_ uint64, f *leader.Figures) float64 {
 	if f.Consumers == 0 {
 		return 0
@@ -92,7 +92,7 @@ func (r *Recorder) sampled(ctx context.Context, list []leader.Figures, ranges *s
 	})
 	for i := range list {
 		queues[i].Figures = list[i]
-		queues[i].Sampled.Now = nil // it is in Figures
+		queues[i].Sampled.Now = nil // the current values are already in Figures
 	}
 	return queues
 }

@@ -12,13 +12,13 @@ import (
 	"github.com/warrenmq/warren/broker/management"
 )
 
-// ClientEvents is core.Events. It publishes the events of a node's clients.
+// ClientEvents implements core.Events by publishing events about a node's clients.
 type ClientEvents struct {
 	events.Publisher
 	Node string
 }
 
-// Login implements core.Events. The reason for a refusal stays in the log, because it can quote an external backend.
+// Login implements core.Events. The event omits the failure reason, which may quote an external backend and is only logged.
 func (e ClientEvents) Login(i *core.Info, a auth.Attempt, err error) {
 	c := management.DescribeConnection(e.Node, i, 0, nil)
 	f := events.Fields{

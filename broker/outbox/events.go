@@ -51,7 +51,7 @@ func (e *Events) Enabled() bool {
 	return e.enabled
 }
 
-// Changed follows the definitions. It must be given all changes in order.
+// Changed tracks changes to the definitions. It must be called with every change, in order.
 func (e *Events) Changed(changes []topology.Change) {
 	e.state.Lock()
 	defer e.state.Unlock()

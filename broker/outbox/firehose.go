@@ -18,7 +18,7 @@ import (
 
 const maxRoutingKeyBytes = 255
 
-// Firehose is the core.Firehose of a node. Which virtual hosts it traces is kept only in memory.
+// Firehose implements core.Firehose for a node. The set of traced virtual hosts is kept only in memory.
 type Firehose struct {
 	buffer
 	node             string
@@ -56,7 +56,7 @@ func (f *Firehose) Tracing(vhost string) bool {
 	return f.traced[vhost]
 }
 
-// Changed follows the definitions. It must be given all changes in order.
+// Changed tracks changes to the definitions. It must be called with every change, in order.
 func (f *Firehose) Changed(changes []topology.Change) {
 	f.state.Lock()
 	defer f.state.Unlock()
@@ -82,7 +82,7 @@ func (f *Firehose) Changed(changes []topology.Change) {
 	f.update()
 }
 
-// update recomputes wanted. The caller holds state.
+// update recomputes f.wanted. The caller holds the f.state lock.
 func (f *Firehose) update() {
 	var wanted *map[string]bool
 	for vhost := range f.traced {
@@ -127,7 +127,7 @@ func (f *Firehose) trace(key string, c *core.Info, channel uint16, m *queue.Mess
 		if err != nil {
 			return queue.Message{}, false
 		}
-		cc, _, _ := message.Stored(m.Properties).RoutingKeys("CC") // an invalid header has routed nothing
+		cc, _, _ := message.Stored(m.Properties).RoutingKeys("CC") // an invalid CC header had no effect on routing
 		properties, err := wire.JoinTable(binary.BigEndian.AppendUint16(nil, uint16(wire.HasHeaders)), []wire.Entry{
 			{Key: "exchange_name", Value: text(m.Exchange)},
 			{Key: "routing_keys", Value: stringArray(slices.Concat([]string{m.RoutingKey}, cc, m.Blind))},
@@ -155,7 +155,7 @@ var propertyNames = map[wire.PropertyFlags]string{
 	wire.HasType: "type", wire.HasUserID: "user_id", wire.HasAppID: "app_id", wire.HasClusterID: "cluster_id",
 }
 
-// propertyTable encodes a message's properties as a field value. The headers keep their bytes.
+// propertyTable encodes a message's properties as a field value. The headers are copied byte for byte.
 func propertyTable(properties []byte) ([]byte, error) {
 	var entries []wire.Entry
 	for flag, value := range wire.PropertyValues(properties) {

@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	// bufferBytes limits the messages that wait in one buffer. An empty buffer accepts a larger message.
+	// bufferBytes limits the total size of the messages in a buffer. A single larger message is accepted if the buffer is
+	// empty.
 	bufferBytes = 32 << 20
 	// messageOverhead is a buffered message's size, excluding its properties and body.
 	messageOverhead = 512

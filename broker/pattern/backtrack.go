@@ -2,8 +2,8 @@ package pattern
 
 import "slices"
 
-// backtracker is the state of one match. Its methods match from at and call next with each possible
-// end, in PCRE's order of preference, until next returns true.
+// backtracker holds the state of one match. Each method matches starting at offset "at", and calls next with each possible
+// end offset, in PCRE's order of preference, until next returns true.
 type backtracker struct {
 	s        string
 	captures []capture // nil if nothing refers to them
@@ -77,7 +77,7 @@ func (m *backtracker) sequence(list []*node, at int, next func(int) bool) bool {
 	return m.match(list[0], at, func(end int) bool { return m.sequence(list[1:], end, next) })
 }
 
-// repeatByte is repeat for single bytes, which needs no recursion.
+// repeatByte is a nonrecursive version of repeat for single-byte expressions.
 func (m *backtracker) repeatByte(n *node, at int, next func(int) bool) bool {
 	most := 0
 	for most != n.most && m.accepts(n.sub[0], at+most) {
@@ -149,7 +149,7 @@ func (m *backtracker) reference(n *node, at int, next func(int) bool) bool {
 // atomic matches atomic groups and lookarounds, which keep their first match.
 func (m *backtracker) atomic(n *node, at int, next func(int) bool) bool {
 	before := slices.Clone(m.captures)
-	m.steps += len(before) / 8 // the copy counts toward the bound
+	m.steps += len(before) / 8 // the copy counts toward MaxSteps
 	found, end := false, at
 	switch n.op {
 	case opAtomic:

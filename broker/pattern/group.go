@@ -112,7 +112,7 @@ func (p *parser) reference(name string, group int) *node {
 	return n
 }
 
-// options parses the rest of (?i) or the start of (?i:...), and reports which one it was.
+// options parses the rest of (?i) or the start of (?i:...). scoped is true for the second form.
 func (p *parser) options() (scoped bool, err error) {
 	for on := true; p.more(); {
 		switch p.next() {

@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// linear compiles n for Go's engine, which must be given names converted by latin1.
-// It returns nil if n uses a construct that the engine lacks or exceeds its limit for repetitions.
+// linear compiles n with Go's regexp package. Names must be converted with latin1 before matching. It returns nil if n uses a
+// construct that regexp does not support, or exceeds regexp's repetition limit.
 func linear(n *node) *regexp.Regexp {
 	text, ok := goSyntax(n)
 	if !ok {
@@ -21,7 +21,7 @@ func linear(n *node) *regexp.Regexp {
 	return re
 }
 
-// goAnchors are exact for ASCII names without a newline.
+// goAnchors holds the Go equivalents of PCRE's anchors. They behave identically for ASCII names without a newline.
 var goAnchors = [...]string{
 	textStart: `\A`, textEnd: `\z`, lastLineEnd: `\z`, lineStart: `\A`, lineEnd: `\z`, wordEdge: `\b`, notWordEdge: `\B`,
 }

@@ -10,7 +10,7 @@ const (
 	maxRepeat = 65535
 )
 
-// flags are the options that (?i) and the like switch until the end of the enclosing group.
+// flags holds inline options such as (?i), which apply until the end of the enclosing group.
 type flags struct{ fold, dotAll, multiline, extended, ungreedy, duplicateNames, strictEscapes bool }
 
 type parser struct {
@@ -58,7 +58,7 @@ func parse(expression string) (*tree, error) {
 
 func (p *parser) fault(text string) error { return &Error{Text: text, At: p.at} }
 
-// unsupported refuses a construct that is valid in PCRE.
+// unsupported returns the error for a construct that is valid in PCRE but not implemented here.
 func (p *parser) unsupported(construct string) error {
 	return p.fault(construct + " is not supported by Warren, rewrite the pattern without it")
 }
@@ -81,7 +81,7 @@ func (p *parser) next() byte {
 	return p.s[p.at-1]
 }
 
-// takeRun takes up to limit bytes of a set.
+// takeRun consumes up to limit consecutive bytes that are in set.
 func (p *parser) takeRun(set byteSet, limit int) string {
 	from := p.at
 	for p.more() && p.at-from < limit && set.has(p.s[p.at]) {
@@ -215,7 +215,7 @@ func (p *parser) anchor(a anchor) *node {
 
 func (p *parser) literal(c byte) *node { return oneOf(p.span(c, c)) }
 
-// span is the set of the bytes from first to last, in both cases under (?i).
+// span returns the set of bytes in [first, last]. Under (?i), it includes both uppercase and lowercase.
 func (p *parser) span(first, last byte) byteSet {
 	set := spans(first, last)
 	for c := int(first); p.fold && c <= int(last); c++ {

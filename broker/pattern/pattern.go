@@ -1,10 +1,10 @@
-// Package pattern matches names against the regular expressions of policies and permissions,
-// with the syntax and meaning that they have in RabbitMQ: PCRE 8 on bytes, with ISO 8859-1 character classes.
+// Package pattern matches names against the regular expressions of policies and permissions, with RabbitMQ's syntax and
+// semantics: PCRE 8 on bytes, with ISO 8859-1 character classes.
 //
-// An expression is parsed into a tree. If Go's regexp package can express the tree, it matches in time
-// linear in the name. Lookahead, lookbehind, atomic groups, possessive quantifiers and backreferences
-// need the backtracking matcher, which reports no match after MaxSteps. Recursion, conditional groups,
-// callouts and backtracking verbs are refused by name.
+// An expression is parsed into a tree. If Go's regexp package can express the tree, matching takes time linear in the name's
+// length. Lookahead, lookbehind, atomic groups, possessive quantifiers and backreferences need the backtracking matcher,
+// which reports no match after MaxSteps. Recursion, conditional groups, callouts and backtracking verbs are rejected with an
+// error that names the construct.
 package pattern
 
 import (
@@ -31,7 +31,7 @@ func TooLarge(expression string) bool {
 	if len(expression) > maxBytes {
 		return true
 	}
-	n := instructions(expression) // as level 1 compiles it
+	n := instructions(expression) // the size when compiled by the level 1 engine
 	if t, err := parse(expression); err == nil {
 		if text, ok := goSyntax(t.root); ok {
 			n = max(n, instructions(text))
@@ -93,7 +93,7 @@ func Compile(expression string) (*Pattern, error) {
 	return nil, err
 }
 
-// CompileLevel1 is Compile as it was at cluster level 1. A replicated state machine uses it until the level is raised.
+// CompileLevel1 is like Compile, but uses the rules of level 1. State machines use it until their level is raised.
 func CompileLevel1(expression string) (*Pattern, error) {
 	match, err := level1.Compile(expression)
 	if e, ok := errors.AsType[*level1.Error](err); ok {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// pcreCases have the results of re:run in Erlang/OTP 27.
+// pcreCases holds test cases whose expected results come from re:run in Erlang/OTP 27.
 var pcreCases = []struct{ pattern, match, other string }{
 	{`(?x) ^ orders \. (eu | us) $`, "orders.eu", "orders. eu"},
 	{"(?x)^a # comment\n b + $", "abb", "a b"},

@@ -15,15 +15,15 @@ type op uint8
 
 const (
 	opByte      op = iota // one byte of set
-	opSequence            // all of sub in order; none: the empty string
+	opSequence            // each element of sub in order; if sub is empty, the empty string
 	opEither              // the first of sub that leads to a match
 	opRepeat              // sub[0], least to most times
 	opCapture             // sub[0], recorded as group
-	opReference           // the text that group recorded
+	opReference           // a backreference to the text captured by group
 	opAnchor              // a position
 	opAtomic              // the first match of sub[0], without backtracking into it
-	opAhead               // sub[0] matches from here, or does not
-	opBehind              // sub[0], least to most bytes long, matches up to here, or does not
+	opAhead               // positive or negative lookahead for sub[0]
+	opBehind              // positive or negative lookbehind for sub[0], of length [least, most]
 )
 
 // unbounded is the maximum of a repetition or length that has no limit.

@@ -28,8 +28,7 @@ func Check(p *Policy, operator bool) error {
 	return fault("Validation failed\n\n" + strings.Join(faults, ""))
 }
 
-// CheckLevel refuses a policy that passes Check but uses a key or pattern syntax that the
-// cluster's level does not have yet.
+// CheckLevel rejects a policy that passes Check but uses a key or pattern syntax that requires a higher cluster level.
 func CheckLevel(p *Policy, cluster uint64) error {
 	for _, name := range slices.Sorted(maps.Keys(p.Definition)) {
 		if err := level.Require("policy key '"+name+"'", keys[name].level, cluster); err != nil {

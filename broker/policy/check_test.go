@@ -11,7 +11,7 @@ func TestCheck(t *testing.T) {
 		name     string
 		p        Policy
 		operator bool
-		want     string // after "Validation failed", "" for none
+		want     string // the text after "Validation failed", or "" if valid
 	}{
 		{"a plain one", Policy{Pattern: "^q", Definition: one("message-ttl", int64(0))}, false, ""},
 		{"numbers as encoding/json gives them", Policy{Definition: one("max-length", float64(10))}, false, ""},

@@ -80,7 +80,7 @@ func init() {
 // key is the policy key without "x-".
 func (a deduplicationArgument) key() string { return strings.TrimPrefix(a.name, "x-") }
 
-// inPolicy returns the value that a policy sets, or nil. If the policy has both spellings, the one without "x-" counts.
+// inPolicy returns the value that p sets, or nil. If p has both spellings, the key without "x-" takes precedence.
 func (a deduplicationArgument) inPolicy(p *Policy) any {
 	if v, ok := definition(p)[a.key()]; ok {
 		return a.parse(v)
@@ -88,8 +88,8 @@ func (a deduplicationArgument) inPolicy(p *Policy) any {
 	return a.parse(definition(p)[a.name])
 }
 
-// resolve returns the effective value. A policy overrides the argument. An operator policy overrides both, except
-// that it only lowers a number. An invalid argument, which an earlier level may have stored, counts as missing.
+// resolve returns the effective value. A policy overrides the argument. An operator policy overrides both, but can only lower
+// numeric values. An invalid argument, which may have been stored at an earlier level, is treated as unset.
 func (a deduplicationArgument) resolve(o origin) (s sourced) {
 	if v := a.parse(o.args[a.name]); v != nil {
 		s = sourced{v, Argument}
@@ -147,8 +147,8 @@ func CheckDeduplication(args map[string]any) (name, reason string) {
 	return "", ""
 }
 
-// DeduplicationDifference returns the first argument that a redeclaration sets and that would change deduplication,
-// or "" if there is none.
+// DeduplicationDifference returns the name of the first redeclared argument that would change the deduplication settings, or
+// "" if there is none.
 func DeduplicationDifference(current, declared map[string]any) string {
 	wasOn, _ := DeduplicationSwitch(current, nil, nil)
 	on, source := DeduplicationSwitch(declared, nil, nil)

@@ -28,8 +28,8 @@ func ParseGroupKey(v any) queue.GroupKey {
 	return ""
 }
 
-// groupKey returns the effective group key. The argument wins, because the application that declared the queue relies
-// on its order. An invalid argument, which an earlier level may have stored, counts as missing.
+// groupKey returns the effective group key. The argument overrides policies, because the declaring application relies on the
+// resulting message order. An invalid argument, possibly stored at an earlier level, is treated as unset.
 func (o origin) groupKey() sourced {
 	for _, s := range [...]sourced{
 		{o.args[GroupKeyArgument], Argument},

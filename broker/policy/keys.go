@@ -64,7 +64,7 @@ var keys = map[string]key{
 	"delayed-retry-min":    {operator: true, check: retryDelay("minimum")},
 	"delayed-retry-max":    {operator: true, check: retryDelay("maximum")},
 
-	// Warren's own. It excludes no queue type, so adding it never changes which queues a policy applies to.
+	// This key is specific to Warren. All queue types support it, so adding it never changes which queues a policy matches.
 	deliveryCountSemantics: {operator: true, level: level.Second, check: countSemantics},
 
 	groupKey:         groupKeyKey,

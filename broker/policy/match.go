@@ -8,8 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/pattern"
 )
 
-// Set is the policies, or the operator policies, of one vhost, ready to be
-// matched. The zero Set is empty.
+// Set holds the compiled policies or operator policies of one vhost. The zero Set is empty.
 type Set struct{ ranked []compiled }
 
 type compiled struct {
@@ -21,7 +20,7 @@ type compiled struct {
 // nothing.
 func NewSet(policies []*Policy) Set { return NewSetAt(level.Known, policies) }
 
-// NewSetAt is NewSet with the pattern rules of a cluster level.
+// NewSetAt is like NewSet, but uses the pattern rules of the given cluster level.
 func NewSetAt(cluster uint64, policies []*Policy) Set {
 	s := Set{ranked: make([]compiled, 0, len(policies))}
 	for _, p := range policies {
@@ -56,8 +55,8 @@ func (s Set) Match(k Kind, name string) *Policy {
 // Match is Set.Match for a single lookup.
 func Match(policies []*Policy, k Kind, name string) *Policy { return NewSet(policies).Match(k, name) }
 
-// appliesTo reports whether p applies to resources of kind k. As in RabbitMQ, a policy does not apply to a queue type
-// that lacks support for one of its keys.
+// appliesTo reports whether p applies to resources of kind k. As in RabbitMQ, a policy applies to a queue type only if that
+// type supports all of the policy's keys.
 func (p *Policy) appliesTo(k Kind) bool {
 	switch p.ApplyTo {
 	case All, "":

@@ -27,7 +27,7 @@ type rule func(a, b sourced) sourced
 func first(a, _ sourced) sourced  { return a }
 func second(_, b sourced) sourced { return b }
 
-// lower and higher return a on a tie. A non-numeric value, which validation rejects anyway, loses.
+// lower and higher return their first argument on a tie. They prefer numbers to other values, which validation rejects.
 func lower(a, b sourced) sourced {
 	x, ok := whole(a.value)
 	y, also := whole(b.value)

@@ -52,7 +52,7 @@ func resolvesFor(k Kind) map[string]rule {
 	return quorum
 }
 
-// streamResolves replaces resolves for streams, where the policy wins, as in RabbitMQ.
+// streamResolves is the resolves table for streams. As in RabbitMQ, the policy overrides the argument.
 var streamResolves = map[string]rule{
 	"max-length-bytes":              second,
 	"max-age":                       second,
@@ -131,8 +131,8 @@ func deliveryLimit(v sourced, k Kind) sourced {
 	return sourced{int64(DefaultDeliveryLimit), Default}
 }
 
-// deliveryCountSemantics is the key that names the RabbitMQ version whose rule for counting deliveries
-// a queue follows. It has no queue argument.
+// deliveryCountSemantics is the policy key that selects how a queue counts deliveries. Its value is the RabbitMQ version to
+// emulate. There is no corresponding queue argument.
 const deliveryCountSemantics = "delivery-count-semantics"
 
 // counting also accepts the versions as numbers, because JSON and YAML parse an unquoted 4.2 as a number.

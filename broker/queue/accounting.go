@@ -18,9 +18,9 @@ type accounting struct {
 // KeepsLedgers reports whether the group has reached the level at which its queues have ledgers.
 func (s *State) KeepsLedgers() bool { return s.accounting.enabled }
 
-// ObserveLedgers replaces the observer of all counters but CountStored and CountAcknowledged. It sees only the entries
-// of one term, so no two nodes count the same message if each observes the terms that it leads. It is also notified
-// below level 4, but not about the outcomes of dead letters, which those levels do not record.
+// ObserveLedgers sets the observer for all counters except CountStored and CountAcknowledged. The observer sees only entries
+// of the given term, so no message is counted twice if each node observes only the terms it leads. Below level 4,
+// dead-lettering outcomes are not recorded, so the observer is notified only of the other counters.
 func (s *State) ObserveLedgers(term uint64, observer LedgerObserver) {
 	s.accounting.term, s.accounting.observer = term, observer
 }
@@ -49,7 +49,7 @@ func (q *Queue) addCount(c Counter, n uint64) {
 	q.counts[c] += n
 }
 
-// openLedgers starts the ledgers if the state has just reached level 4. Each begins with its queue's contents.
+// openLedgers initializes each queue's ledger from its current contents, if the state has just reached level 4.
 func (s *State) openLedgers() {
 	if s.accounting.enabled || s.level < level.Fourth {
 		return

@@ -44,8 +44,8 @@ func (e Extensions) Without(tag ExtensionTag) (others Extensions) {
 	return slices.Clip(others)
 }
 
-// The rest of this file is the counterpart of message_id.go for AMQP 1.0, and for the same reason does not use the
-// codec. An ID equals the one that a 0-9-1 client sends if the conversion makes them equal.
+// The rest of this file is the AMQP 1.0 counterpart of message_id.go, which explains why the codec is not used. An AMQP 1.0
+// ID matches an AMQP 0-9-1 ID if the two are equal after conversion.
 
 // readMessageID10 reads the ID from the annotation or application property with the given name, or else from
 // the message-id property.
@@ -139,7 +139,7 @@ func (v value10) field() headerField {
 		if len(v.data) == 8 {
 			return headerField{'d', v.data}
 		}
-	case 0x83: // with its milliseconds, because two IDs within a second differ
+	case 0x83: // timestamp; keep the milliseconds, so that IDs within one second stay distinct
 		return headerField{'m', v.data}
 	case 0xa0, 0xa1, 0xa3, 0xb0, 0xb1, 0xb3:
 		return headerField{'S', v.data}

@@ -36,7 +36,7 @@ func (a Annotations) All() iter.Seq2[[]byte, []byte] {
 	}
 }
 
-// Merge returns a new list with each key of a and newer once, and the last value given for it.
+// Merge returns a new list that combines both lists. For a duplicate key, the last value wins.
 func (a Annotations) Merge(newer Annotations) (merged Annotations) {
 	var keys [][]byte
 	values := make(map[string][]byte)
@@ -60,7 +60,7 @@ func (e Extensions) Annotations() Annotations {
 	return value
 }
 
-// WithAnnotations returns a list in which a replaces the annotations of e. It does not change e.
+// WithAnnotations returns a copy of e whose annotations are replaced with the given ones.
 func (e Extensions) WithAnnotations(a Annotations) Extensions {
 	if bytes.Equal(e.Annotations(), a) {
 		return e

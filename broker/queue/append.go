@@ -90,7 +90,7 @@ func (q *Queue) extra(l *load, i, j uint32) *extra {
 // unconfigured reports whether a publish created the queue and its settings have not arrived yet.
 func (q *Queue) unconfigured() bool { return q.settings == Settings{} }
 
-// exceeded reports whether adding more would exceed the limit. Unacknowledged messages (held) do not count.
+// exceeded reports whether have+more exceeds the limit, not counting unacknowledged messages (held).
 func (l Limit) exceeded(have, held, more uint64) bool {
 	n, ok := l.get()
 	ready := have - min(held, have)
@@ -101,8 +101,8 @@ func (l Limit) exceeded(have, held, more uint64) bool {
 type waiting struct{ messages, bytes uint64 }
 
 const (
-	// deadLetterGrace is how long dead-lettered messages may be pending before they count toward their queue's limits.
-	// As in RabbitMQ, a message that its targets accept must not take up space in its source queue.
+	// deadLetterGrace is how long dead-lettered messages may be pending before they count toward their queue's limits. As in
+	// RabbitMQ, they must not take up space in the source queue as long as the target queues accept them.
 	deadLetterGrace = int64(time.Second)
 	// A drop-head queue normally accepts every publish. It rejects publishes only when the dead-lettered messages that
 	// wait for full targets reach both its limit and these minimums.
@@ -110,9 +110,9 @@ const (
 	deadLetterBytesFloor = 64 << 20
 )
 
-// allowForHops reduces w for a message that has been dead-lettered hops times: each hop raises the allowance for pending dead
-// letters by one limit. This keeps queues that dead-letter into each other from deadlocking, because the messages that
-// fill one allowance get a larger one on their next hop. It still bounds the backlog in a long chain of queues.
+// allowForHops discounts w for a message that has been dead-lettered hops times. Each hop allows one more queue limit's worth
+// of pending dead letters. Queues that dead-letter into each other therefore cannot deadlock, because a message gets a larger
+// allowance on each hop. The backlog in a long chain of queues is still bounded.
 func (w waiting) allowForHops(s *Settings, hops uint8) waiting {
 	messages, _ := s.MaxLength.get()
 	bytes, _ := s.MaxLengthBytes.get()
@@ -148,7 +148,7 @@ func (q *Queue) fit(w waiting, taken, takenBytes, messages, bytes uint64) bool {
 		!s.MaxLengthBytes.exceeded(q.bytes+w.bytes+takenBytes, q.heldBytes, bytes)
 }
 
-// reached reports whether the limit is set and have has reached both the limit and floor.
+// reached reports whether the limit is set and have >= max(limit, floor).
 func (l Limit) reached(have, floor uint64) bool {
 	n, ok := l.get()
 	return ok && have >= max(n, floor)
@@ -191,9 +191,9 @@ func (q *Queue) publishEach(m moment, l *load, out *outcome) {
 	}
 }
 
-// refuse rejects a message, and dead-letters it under reject-publish-dlx unless overdue dead letters fill the queue. It
-// returns true (confirm) only for a dead-lettered message that came from another queue, because that queue would
-// otherwise resend it and create a duplicate dead letter.
+// refuse rejects a message. Under reject-publish-dlx it also dead-letters the message, unless overdue dead letters fill the
+// queue. It returns true (confirm) only if it dead-lettered a message forwarded by another queue, which would otherwise
+// resend the message and create a duplicate dead letter.
 func (q *Queue) refuse(m moment, l *load, i uint32) (safe bool) {
 	s, w, size := &q.settings, q.waiting(m), l.sizes.get(i)
 	full := w.messages > 0 && (s.MaxLength.exceeded(w.messages, 0, 1) || s.MaxLengthBytes.exceeded(w.bytes, 0, uint64(size)))

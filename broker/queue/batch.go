@@ -53,7 +53,7 @@ const (
 	sectionFlags   = inheritedFlags | hasStamps | hasDueTimes | hasChecks
 )
 
-// sectionFlagsOf returns the flags that a message gives to its section.
+// sectionFlagsOf returns the flags that a section inherits from a message.
 func sectionFlagsOf(messageFlags byte, stamped, checked bool, e Extensions) byte {
 	flags := messageFlags & inheritedFlags
 	if stamped {

@@ -44,13 +44,13 @@ const (
 // retains neither argument. It panics if the batch would exceed MaxBatchBytes or if m fails Validate.
 func (b *Builder) Add(to []ID, m *Message) {
 	if len(to) == 0 {
-		panic("queue: message for no queue") // it would be confirmed and lost
+		panic("queue: message for no queue") // the message would be confirmed but lost
 	}
 	size := messageOverhead + len(m.Exchange) + len(m.RoutingKey) + m.PayloadSize()
 	flags := messageFlags(m)
 	if flags&hasExtensions != 0 {
 		if err := m.Validate(); err != nil {
-			panic("queue: " + err.Error()) // it would be confirmed and unreadable
+			panic("queue: " + err.Error()) // the message would be confirmed but unreadable
 		}
 		size += 5 + maxStampBytes + m.DuplicateCheck.size()
 	}

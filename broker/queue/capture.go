@@ -12,7 +12,7 @@ import (
 type Capture struct {
 	NextSeq uint64
 	Mark    uint64 // messages up to this one may have been delivered
-	// The numbers of items that the methods of the same names yield.
+	// The number of items yielded by Queued, Scheduled and DeadLetters.
 	QueuedCount, ScheduledCount, DeadLetterCount uint64
 	Bytes                                        uint64 // total body size; may be an estimate, see Queue.Bytes
 
@@ -32,7 +32,7 @@ type encodedChunk struct {
 	count int
 }
 
-// Capture copies the queue's index. completed are dead letters that have left the queue, but belong in the copy.
+// Capture copies the queue's index. The copy also includes the completed dead letters, which have left the queue.
 func (q *Queue) Capture(completed []DeadLetter) *Capture {
 	c := &Capture{
 		NextSeq: q.next, Mark: max(q.mark, q.RestoreProgress().delivered), Bytes: q.bytes + q.deadBytes + q.ScheduledBytes(),
@@ -67,8 +67,8 @@ func (l *list) encodeChunks(dead bool) []encodedChunk {
 	return chunks
 }
 
-// eachEncoded calls visit with the number of each unsettled message and a chunk that holds only its run, until visit
-// returns false.
+// eachEncoded calls visit for each unsettled message until visit returns false. It passes the sequence number and a chunk
+// that holds only that message's run.
 func eachEncoded(chunks []encodedChunk, dead bool, visit func(c *chunk, number uint64) bool) {
 	c := chunk{runs: make([]run, 1), extras: make([]*extra, 1)}
 	for _, encoded := range chunks {

@@ -27,7 +27,7 @@ type capturedDeduplication struct {
 	stamps  []StoredStamp
 }
 
-// captureDeduplication shares the entries of the windows with the queue.
+// captureDeduplication captures the deduplication state. Window entries are shared with the queue, not copied.
 func (q *Queue) captureDeduplication() (c capturedDeduplication) {
 	if q.windows != nil && !q.unconfigured() { // see ownWindow
 		for _, w := range q.windows.list {

@@ -15,8 +15,7 @@ type captured struct {
 	dead      []DeadLetter
 }
 
-// checkCaptures verifies the captures of the previous call, which later entries must not have changed, and takes new
-// ones.
+// checkCaptures verifies that the captures from the previous call are unchanged, then takes new captures.
 func (m *model) checkCaptures(t rapid.TB, s *State) {
 	for _, c := range m.captures {
 		queued, scheduled, dead := slices.Collect(c.Queued()), slices.Collect(c.Scheduled()), slices.Collect(c.DeadLetters())

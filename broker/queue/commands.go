@@ -11,7 +11,7 @@ import (
 type Entry struct {
 	Index      uint64
 	Term       uint64    // the Raft term; 0 in an unreplicated log
-	AppendedAt time.Time // the leader's clock, replicated: the only time that Apply may read
+	AppendedAt time.Time // the leader's replicated timestamp; Apply must not read any other clock
 	Commands   []Command
 }
 
@@ -36,14 +36,14 @@ type Section struct {
 	First  uint32
 	Count  uint32
 	Bytes  uint64 // total body size
-	Timed  bool   // a message in it has a TTL
-	Ranked bool   // a message in it has a priority
-	Moves  bool   // a message in it has Message.Moves set
+	Timed  bool   // at least one message has a TTL
+	Ranked bool   // at least one message has a priority
+	Moves  bool   // at least one message has Message.Moves set
 
-	Extended  bool // a message in it has extensions or a stamp
-	Stamped   bool // a message in it has a stamp
-	Scheduled bool // a message in it has a due time
-	Checked   bool // a message in it has a DuplicateCheck
+	Extended  bool // at least one message has extensions or a stamp
+	Stamped   bool // at least one message has a stamp
+	Scheduled bool // at least one message has a due time
+	Checked   bool // at least one message has a DuplicateCheck
 }
 
 // Level returns the lowest level that supports the batch. Applying the batch raises the state to that level.
@@ -128,10 +128,9 @@ type Purge struct {
 	Keep    []Range
 }
 
-// Mark records that messages up to Seq may have been delivered.
-//
-// With a Term, it releases an unused reservation instead: the leader of that term has stopped delivering, and delivered
-// nothing after Seq. It is ignored in an entry of another term, because another leader may have delivered in between.
+// Mark reserves messages up to Seq for delivery: they may have been delivered. If Term is set, Mark instead releases the
+// unused part of the reservation: that term's leader has stopped delivering and delivered nothing after Seq. The release is
+// ignored if its log entry has a different term, because another leader may have delivered in between.
 type Mark struct {
 	Queue ID
 	Seq   uint64
@@ -142,8 +141,8 @@ type Mark struct {
 // level.
 type Level struct{ Level uint64 }
 
-// Renew starts a new recovery epoch (Life) for a queue that the group has or had. It follows a forced recovery, in
-// which all entries after the preceding one were lost. New messages are numbered above all lost ones, so an
+// Renew starts a new recovery epoch (Life) for a current or former queue of the group. It is appended after a forced
+// recovery, at the point where the rest of the log was lost. New messages are numbered above all lost messages, so an
 // acknowledgement for a lost message cannot settle a new one.
 type Renew struct {
 	Queue ID

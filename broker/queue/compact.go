@@ -39,7 +39,7 @@ func Thin(batch []byte, keep []uint32) []byte {
 	return binary.LittleEndian.AppendUint32(compacted, trailer)
 }
 
-// Thinned returns those of the given ordinals that Thin removed from a batch.
+// Thinned returns the subset of ordinals whose messages Thin has removed from batch.
 func Thinned(batch []byte, ordinals []uint32) (out []uint32, err error) {
 	p, err := openPublish(batch)
 	if err != nil {

@@ -192,9 +192,9 @@ func (r *reader) ranges() []Range {
 	return rs
 }
 
-// Decode decodes a batch. A publish batch yields one Publish, which keeps a reference to batch and reads it when
-// applied. So do commands that use the messages of a mixed batch. No other result aliases batch. Decode returns
-// level.ErrUnknown if the batch enables a level that this version does not support.
+// Decode decodes a batch. A publish batch yields one Publish, which retains batch and reads it when applied. Commands that
+// use the messages of a mixed batch also retain it. No other result aliases batch. Decode returns level.ErrUnknown if the
+// batch enables a level that this version does not support.
 func Decode(batch []byte) ([]Command, error) {
 	kind, err := kindOf(batch)
 	switch {

@@ -41,7 +41,7 @@ type DeadLetter struct {
 	Died   time.Time // append time of the entry that dead-lettered it
 }
 
-// DeadLetters lists up to limit pending dead letters whose numbers are above after, ascending.
+// DeadLetters returns up to limit pending dead letters with Number > after, in ascending order.
 func (q *Queue) DeadLetters(after uint64, limit int) []DeadLetter {
 	letters := make([]DeadLetter, 0, max(0, min(limit, int(q.dead.messages))))
 	for len(letters) < limit && after < q.died && q.dead.seek(after+1, &q.dead.read) {

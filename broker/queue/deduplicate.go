@@ -2,16 +2,16 @@ package queue
 
 import "github.com/warrenmq/warren/broker/level"
 
-// These methods are all that publishing knows about deduplication. A message is a duplicate if the queue knows its
-// stamp (producers.go), or has its ID in a window (windows.go).
+// These methods are the publish path's only interface to deduplication. A message is a duplicate if the queue has seen its
+// stamp (producers.go), or if its ID is in a deduplication window (windows.go).
 
 // deduplicates reports whether a section may hold duplicates. Only then are its messages examined one by one.
 func (q *Queue) deduplicates(m moment, s *Section) bool {
 	return s.Stamped || s.Checked || q.ownWindow(m).Enabled()
 }
 
-// ownWindow returns the settings of the queue's own window. A queue that a publish has created before its Configure
-// records IDs in case it turns out to deduplicate, but drops nothing yet.
+// ownWindow returns the settings of the queue's own window. A queue that was created by a publish and is not yet configured
+// drops nothing, but records IDs in case Configure enables deduplication.
 func (q *Queue) ownWindow(m moment) Deduplication {
 	if q.settings.Name == "" && m.level >= level.Third && q.unconfigured() {
 		return Deduplication{TTL: DefaultDeduplicationTTL, Size: DefaultDeduplicationSize}
@@ -30,7 +30,7 @@ func (q *Queue) configureDeduplication() {
 	}
 }
 
-// expireDeduplication forgets the deduplication state that has become too old.
+// expireDeduplication removes expired deduplication state.
 func (q *Queue) expireDeduplication(m moment) {
 	if q.producers != nil {
 		q.producers = q.producers.expire(m.at)
@@ -40,8 +40,8 @@ func (q *Queue) expireDeduplication(m moment) {
 	}
 }
 
-// isDuplicate reports whether message i of a section is dropped and confirmed. It is called once for each message,
-// in order.
+// isDuplicate reports whether message i of a section is a duplicate, to be confirmed but not stored. It is called once for
+// each message, in order.
 func (q *Queue) isDuplicate(m moment, l *load, i uint32) bool {
 	if l.stamps != nil && l.stamps[i] != nil {
 		if q.producers == nil {
@@ -119,8 +119,8 @@ func (a *arrival) identify(header string) bool {
 	return a.id.found
 }
 
-// readArrivals reads the section's messages on first use. A message that was dead-lettered or moved is exempt: it has
-// the ID of its first arrival, but it is the only copy.
+// readArrivals reads the section's messages on first use. Dead-lettered and moved messages are exempt from deduplication:
+// their IDs may have been seen before, but each is the only remaining copy.
 func (l *load) readArrivals() []arrival {
 	if l.read().arrivals != nil {
 		return l.arrivals

@@ -11,8 +11,8 @@ const (
 	MaxDue = 1<<(64-digestBits) - 1
 )
 
-// dueTag is the value of ExtensionSchedule, a u64: the due time in Unix milliseconds, above a digest of the message ID.
-// The digest lets a search by ID read about one message in a million, besides those that match.
+// dueTag is the value of ExtensionSchedule: the due time in Unix milliseconds (high bits) and a digest of the message ID (low
+// bits). With the digest, a search by ID reads only about one in a million non-matching messages.
 type dueTag uint64
 
 func (t dueTag) due() int64     { return int64(t >> digestBits) }
@@ -20,7 +20,7 @@ func (t dueTag) digest() uint32 { return uint32(t & (1<<digestBits - 1)) }
 
 func (t dueTag) withDue(due int64) dueTag { return dueTag(due)<<digestBits | dueTag(t.digest()) }
 
-// dueBy reports whether the due time has come at a time in Unix nanoseconds.
+// dueBy reports whether t is due at the given time, in Unix nanoseconds.
 func (t dueTag) dueBy(at int64) bool { return t.due() <= at/1e6 }
 
 func digestOf(messageID string) uint32 {

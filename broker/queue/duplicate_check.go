@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// ExchangeWindow asks queues to check a message against the window that each of them keeps for an exchange. The
-// exchange has no state of its own, so an ID is always recorded in the log entry that stores its message.
+// ExchangeWindow tells each queue to check a message against its deduplication window for an exchange. The exchange keeps no
+// state itself, so an ID is always recorded by the same log entry that stores the message.
 type ExchangeWindow struct {
 	Exchange uint64 // the exchange's serial number, which is never reused; not 0
 	Settings Deduplication
@@ -45,8 +45,8 @@ func NewDuplicateCheck(windows ...ExchangeWindow) *DuplicateCheck {
 
 var neverDuplicate = new(DuplicateCheck)
 
-// NeverDuplicate returns the check for a message that is moved from another queue. No window drops it or records its ID.
-// A batch stores it as a hop count that is present even if it is 0. Every release exempts such a message, so it needs no level.
+// NeverDuplicate returns the check for a message moved from another queue. Windows neither drop the message nor record its
+// ID. The check is encoded as an explicit hop count, even if 0. All releases honor that, so no level is required.
 func NeverDuplicate() *DuplicateCheck { return neverDuplicate }
 
 // isExtension reports whether a batch stores the check as extensionCheck. The receiver may be nil.
@@ -68,8 +68,8 @@ func (c *DuplicateCheck) size() int {
 	return 1 + binary.MaxVarintLen32 + len(c.encoded)
 }
 
-// decodeDuplicateCheck returns nil if encoded is nil or malformed. It returns previous, which may be nil, if that has
-// the same encoding. The result points into encoded.
+// decodeDuplicateCheck decodes a check, or returns nil if the input is nil or malformed. It reuses the previous check (which
+// may be nil) if the encodings are equal. The result aliases the input.
 func decodeDuplicateCheck(encoded []byte, previous *DuplicateCheck) *DuplicateCheck {
 	switch {
 	case encoded == nil:

@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	// epochShift is the position of the recovery epoch in a sequence number. No epoch lasts long enough to exhaust the
+	// epochShift is the bit offset of the recovery epoch in a sequence number. No epoch lasts long enough to exhaust the
 	// lower bits, and the leader's sort key has room for epochs up to maxEpoch.
 	epochShift = 44
 	maxEpoch   = 1<<12 - 1
@@ -17,7 +17,7 @@ const (
 func (s *State) enterEpoch(c Renew) Answer {
 	q, _ := s.getOrCreate(c.Queue)
 	epoch := c.Life
-	if q.RestoreProgress().Numbered { // its numbers come from another cluster, and may be in a later epoch than its group
+	if q.RestoreProgress().Numbered { // sequence numbers restored from another cluster may be in a later epoch than the group
 		epoch = max(epoch, min(q.next>>epochShift+1, maxEpoch))
 	}
 	q.next = max(q.next, epoch<<epochShift|withoutEpoch(q.next))
@@ -37,7 +37,7 @@ func (s *State) Settling(lost map[uint64][]uint32) (cs []Command) {
 	return s.removing(lost, lostInRecovery, DeadLetterInRecovery, txAbortInRecovery)
 }
 
-// SettlingCorrupt is like Settling, for messages of which no intact copy exists.
+// SettlingCorrupt is like Settling, but for messages with no intact copy.
 func (s *State) SettlingCorrupt(lost map[uint64][]uint32) []Command {
 	return s.removing(lost, Corrupt, DeadLetterCorrupt, txAbortCorrupt)
 }

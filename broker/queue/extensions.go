@@ -14,7 +14,7 @@ type Extensions []byte
 type ExtensionTag uint8
 
 const (
-	// extensionStamp holds Message.Stamp in a batch. It comes first there, and is never part of Message.Extensions.
+	// extensionStamp holds Message.Stamp in a batch. It is always the first extension, and never in Message.Extensions.
 	extensionStamp ExtensionTag = 1
 	// ExtensionMQTT is the original form of a message that was published with MQTT. This package does not interpret it.
 	ExtensionMQTT ExtensionTag = 2

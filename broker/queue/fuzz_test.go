@@ -67,7 +67,7 @@ func everySetting() Settings {
 	}
 }
 
-// asQueue clears the stream settings, so that all other settings take effect.
+// asQueue clears the stream settings, so that the settings for ordinary queues take effect.
 func asQueue(s Settings) Settings {
 	s.Stream, s.MaxAge, s.SegmentBytes = false, Limit{}, Limit{}
 	return s

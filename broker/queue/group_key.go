@@ -2,11 +2,11 @@ package queue
 
 import "strings"
 
-// GroupKey says which part of a message names its message group. It is the value of x-group-key, or "" in a queue
+// GroupKey selects the message field that identifies the message group. It is the value of x-group-key, or "" for a queue
 // without groups. Only the leader reads it.
 type GroupKey string
 
-// The parts of a message that can name its group.
+// The message fields that can identify a message group.
 const (
 	GroupByRoutingKey    GroupKey = "routing-key"
 	GroupByCorrelationID GroupKey = "correlation-id"
@@ -24,7 +24,7 @@ func (k GroupKey) Header() string {
 	return ""
 }
 
-// Valid reports whether k names a part of a message.
+// Valid reports whether k selects a supported message field.
 func (k GroupKey) Valid() bool {
 	return k == GroupByRoutingKey || k == GroupByCorrelationID || k == GroupByGroupID || k.Header() != ""
 }

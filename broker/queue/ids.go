@@ -29,13 +29,13 @@ type Message struct {
 	Properties           []byte // AMQP property flags and list, as on the wire
 	Body                 []byte
 	Extensions           Extensions // from level 2
-	// Stamp, if set, lets each queue recognize duplicates (from level 2). It is never returned when a message is read,
-	// so a copy that is dead-lettered, moved or replayed is not dropped as a duplicate.
+	// Stamp, if set, lets each queue detect duplicates (from level 2). Reading a message never returns its stamp, so a
+	// dead-lettered, moved or replayed copy is not dropped as a duplicate.
 	Stamp *Stamp
 	// DuplicateCheck is set by routing (from level 3). Like Stamp, it is never returned when a message is read.
 	DuplicateCheck *DuplicateCheck
-	// TTL is the message's own expiration. Zero expires it at once unless a
-	// consumer waits for it; a message without one has a negative TTL (NoTTL).
+	// TTL is the per-message TTL. With zero, the message expires immediately unless a consumer is waiting. A negative value
+	// (NoTTL) means no TTL.
 	TTL   time.Duration
 	Blind []string // the routing keys from the BCC header, which is removed from the message
 
@@ -45,9 +45,8 @@ type Message struct {
 	// Broker-internal state, which is not visible to clients.
 	Died  bool  // the broker wrote the x-death header, so further dead-lettering extends it
 	Hops  uint8 // number of times it was dead-lettered, up to MaxHops
-	Moves bool  // a dead letter moving within one node's memory, whose source is freed on arrival; not stored
-	// Passed marks a dead-lettered or delayed message that its source queue resends until it is confirmed. It is not
-	// stored.
+	Moves bool  // a dead letter moving in one node's memory; the source copy is freed on arrival; not stored
+	// Passed marks a dead-lettered or delayed message that its source queue resends until confirmed. The flag is not stored.
 	Passed bool
 }
 
@@ -82,7 +81,7 @@ const (
 	Drop                         // dropped from the head to enforce the length limit
 
 	// These kinds need level 4. They remove a message like Ack, but the ledger counts them separately.
-	Skip           // a front end did not pass it on to its client
+	Skip           // a front end discarded it instead of delivering it
 	Delete         // an operator deleted it
 	Move           // an operator moved it
 	Corrupt        // no replica has an intact copy of it
@@ -156,10 +155,10 @@ type Item struct {
 	Seq       uint64
 	Ref       Ref
 	Returned  uint32    // how often it was requeued
-	Failed    uint32    // how often a delivery of it failed: in a queue that is not Quorum, each Requeue counts
+	Failed    uint32    // failed deliveries; in a non-quorum queue, every Requeue counts
 	At        time.Time // when its entry was appended, by the appending leader's clock
 	Priority  uint8     // capped at the queue's MaxPriority; DefaultPriority if the message has none
-	Delivered bool      // it came from a backup, and may have been delivered before that was made
+	Delivered bool      // restored from a backup, and may have been delivered before the backup
 	Deadline  time.Time // when the message TTL or the queue's message TTL expires; zero means never
 
 	Modification *Modification // nil unless a consumer has modified it

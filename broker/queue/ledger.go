@@ -12,7 +12,7 @@ const (
 	CountDuplicate
 
 	CountAcknowledged
-	CountMoved // by an operator, after its destination confirmed it
+	CountMoved // moved by an operator and confirmed by the destination
 
 	DiscardedRejected
 	DiscardedExpired
@@ -23,7 +23,7 @@ const (
 	DiscardedByOperator
 	DiscardedSkipped
 	DiscardedCorrupt
-	DiscardedInRecovery // the entry that removed it, and so its reason, was lost in a forced recovery
+	DiscardedInRecovery // removed for an unknown reason, because the log entry was lost in a forced recovery
 	DiscardedWithQueue
 
 	DeadLetteredRejected
@@ -42,7 +42,7 @@ const (
 	counterCount
 )
 
-// CounterClass says how a Counter takes part in a ledger's balance.
+// CounterClass determines a Counter's role in the ledger's balance equations.
 type CounterClass uint8
 
 // The classes of counters.
@@ -50,7 +50,7 @@ const (
 	ClassStored            CounterClass = iota + 1
 	ClassNotStored                      // confirmed, but never in the queue
 	ClassConsumed                       // removed, because a consumer or another queue has it
-	ClassDiscarded                      // removed and gone
+	ClassDiscarded                      // removed without being consumed or dead-lettered
 	ClassDeadLettered                   // removed, and now a pending dead letter
 	ClassDeadLetterOutcome              // a dead letter that is no longer pending
 )
@@ -150,12 +150,12 @@ func (l *Ledger) Removed() uint64 {
 	return l.Sum(ClassConsumed) + l.Sum(ClassDiscarded) + l.Sum(ClassDeadLettered)
 }
 
-// Balanced reports whether both equations hold.
+// Balanced reports whether both equations in the Ledger documentation hold.
 func (l *Ledger) Balanced() bool {
 	return l.Count(CountStored) == l.Held+l.Removed() && l.Sum(ClassDeadLettered) == l.Pending+l.Sum(ClassDeadLetterOutcome)
 }
 
-// Ledger returns a copy of the queue's ledger. It has no meaning unless State.KeepsLedgers.
+// Ledger returns a copy of the queue's ledger. The result is meaningful only if State.KeepsLedgers is true.
 func (q *Queue) Ledger() Ledger {
 	l := Ledger{Held: q.messages + q.Scheduled(), Pending: q.dead.messages}
 	if q.counts != nil {

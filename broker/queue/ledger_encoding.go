@@ -2,8 +2,8 @@ package queue
 
 import "encoding/binary"
 
-// hasLedger is the flag of a queue in a snapshot that has counts or a settings revision (from level 4). They are
-// encoded as: revision uv, a bit for each nonzero counter uv, and those counters uv.
+// hasLedger is the snapshot flag for a queue that has ledger counts or a settings revision (from level 4). The encoding is:
+// revision uv, bitmask of nonzero counters uv, then each nonzero counter uv.
 const hasLedger = 128
 
 func (q *Queue) hasLedger() bool { return q.counts != nil || q.revision != 0 }

@@ -124,7 +124,7 @@ func TestOlderSettingsNeverOverwriteNewerOnes(t *testing.T) {
 	}
 }
 
-// ledgerSeed is a batch with each command that the ledger adds, for the fuzz targets.
+// ledgerSeed returns a fuzz seed batch that contains every ledger-related command.
 func ledgerSeed() []byte {
 	one := []Range{{1, 1}}
 	return EncodeCommands(Revise{1, 7, Settings{Name: "q"}}, Settle{Queue: 1, Kind: Skip, Ranges: one},

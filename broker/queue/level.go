@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// leveled is a command that may need a level above the first.
+// leveled is implemented by commands that may require a cluster level above 1.
 type leveled interface {
 	// Level returns the lowest level that supports the command. Applying the command raises the state to that level.
 	Level() uint64

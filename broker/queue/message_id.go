@@ -118,8 +118,8 @@ func (f headerField) integer() (n int64, ok bool) {
 	return 0, false
 }
 
-// digest hashes a value and its type. Integers of all widths are one type, and so are strings and byte arrays,
-// because client libraries choose among them. A void or empty value is not an ID.
+// digest hashes a value and its type. All integer widths hash alike, as do strings and byte arrays, because client libraries
+// differ in which type they use. A void or empty value is not an ID.
 func (f headerField) digest() (d digest, ok bool) {
 	if len(f.value) == 0 {
 		return d, false
@@ -140,7 +140,7 @@ func (f headerField) digest() (d digest, ok bool) {
 func (f headerField) ttl() uint32 {
 	n, _ := f.integer()
 	switch f.kind {
-	case 'd': // JavaScript and JSON have no other numbers
+	case 'd': // double, the only number type in JavaScript and JSON
 		if ms := math.Float64frombits(binary.BigEndian.Uint64(f.value)); ms > 0 {
 			n = int64(min(ms, MaxDeduplicationTTL))
 		}

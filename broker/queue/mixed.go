@@ -17,19 +17,19 @@ type Carried struct {
 	batch []byte
 }
 
-// carrier is a command that uses the messages of a mixed batch. It must require level 3. In a control batch, it
-// gets no messages.
+// carrier is a command that uses the messages of a mixed batch. Every carrier must require level 3. A carrier in a plain
+// control batch has no messages.
 type carrier interface {
-	// carry returns a copy of the command that has the messages.
+	// carry returns a copy of the command with the messages attached.
 	carry(Carried) Command
 	// carried returns the messages that carry has set.
 	carried() Carried
 }
 
-// SealCarried ends the batch for use in EncodeMixed. The Builder is empty again.
+// SealCarried finishes the batch for use with EncodeMixed, and resets the Builder.
 func (b *Builder) SealCarried() []byte { return b.Seal(Session{}, 1) }
 
-// EncodeMixed makes a batch of commands and of messages from Builder.SealCarried. At least one command must use the
+// EncodeMixed encodes commands together with a message batch from Builder.SealCarried. At least one command must use the
 // messages. If messages is empty, the result is a control batch.
 func EncodeMixed(messages []byte, cs ...Command) []byte {
 	control := EncodeCommands(cs...)
@@ -56,7 +56,7 @@ func isKind(batch []byte, want byte) bool {
 	return err == nil && kind == want
 }
 
-// openCarried reads the sections of a result of Builder.SealCarried.
+// openCarried decodes the sections of a batch produced by Builder.SealCarried.
 func openCarried(messages []byte) (Carried, error) {
 	p, err := openPublish(messages)
 	if err != nil {
@@ -126,9 +126,9 @@ func (s *State) eachCarried(c Carried, f func(q *Queue, l *load)) {
 	s.load.open(nil, nil) // a large batch must not outlive its entry
 }
 
-// publishCarried takes the messages of c through the steps of a publish, except that no limit refuses them: the
-// caller has checked the limits, or has reserved room. It returns the number of duplicates that were dropped.
-// Sealed queues take the messages too, because their deletion may still be canceled.
+// publishCarried publishes the messages of c without enforcing limits, because the caller has already checked them or
+// reserved capacity. It returns the number of dropped duplicates. Sealed queues also store the messages, because the deletion
+// may still be canceled.
 func (s *State) publishCarried(m moment, c Carried) (duplicates uint64) {
 	var out outcome
 	m.admitted = true

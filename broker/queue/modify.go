@@ -10,15 +10,15 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// Modify records what a consumer has changed about an unsettled message. It precedes the Requeue or Settle of that
-// delivery in the same entry. The answer's Count is 1, or 0 if the message is settled or the annotations were dropped
-// because of MaxQueueAnnotationBytes. The other fields are applied in the latter case too.
+// Modify records a consumer's changes to an unsettled message. It precedes that delivery's Requeue or Settle in the same
+// entry. Answer.Count is 1 on success, and 0 if the message is already settled. It is also 0 if the annotations would exceed
+// MaxQueueAnnotationBytes, in which case only the other fields are applied.
 type Modify struct {
 	Queue       ID
 	Seq         uint64
-	Annotations Annotations // replace the message's earlier ones, unless they are empty
+	Annotations Annotations // if not empty, these replace the message's existing annotations
 	NotBefore   int64       // the earliest time of the next delivery in Unix milliseconds, up to MaxNotBefore; 0: none
-	Uncounted   bool        // the requeue is not a failed delivery, even in a queue where every requeue is one
+	Uncounted   bool        // do not count the requeue as a failed delivery, whatever the queue type
 }
 
 const (
@@ -51,7 +51,7 @@ func (d *Modification) ApplyTo(m *Message) {
 	}
 }
 
-// failures returns a message's failed deliveries, given those that its run has counted. The receiver may be nil.
+// failures adjusts the failed-delivery count stored in the message's run. The receiver may be nil.
 func (d *Modification) failures(counted uint32) uint32 {
 	if d == nil {
 		return counted
@@ -84,7 +84,7 @@ func (ms *modifications) remove(seq uint64) {
 	}
 }
 
-// settle removes the modifications of the unsettled messages in r, or keeps them for their dead letters.
+// settle removes the modifications of the unsettled messages in r. If deadLettered is set, the dead letters keep them.
 func (ms *modifications) settle(r Range, deadLettered bool) {
 	if ms.bySeq == nil || r.First > r.Last {
 		return
@@ -113,7 +113,7 @@ func (ms *modifications) settle(r Range, deadLettered bool) {
 	}
 }
 
-// removeDeadModifications drops the modifications of the pending dead letters in r. Call it before removing them.
+// removeDeadModifications drops the modifications of the dead letters in r. Call it while they are still pending.
 func (q *Queue) removeDeadModifications(r Range) {
 	if q.modified.bySeq == nil {
 		return

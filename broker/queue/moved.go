@@ -2,8 +2,8 @@ package queue
 
 import "slices"
 
-// extensionMoved marks a dead-lettered message that an operator has moved, from level 4. Its one byte is the number of
-// x-death entries that are newer than the move. Apply does not read it.
+// extensionMoved marks a dead-lettered message that an operator has moved (level 4 and later). The one-byte value is the
+// number of x-death entries added since the move. Apply does not read it.
 const extensionMoved ExtensionTag = 9
 
 // DeathsSinceMove returns how many entries at the front of x-death were written since an operator last moved the message.

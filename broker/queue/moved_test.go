@@ -2,7 +2,7 @@ package queue
 
 import "testing"
 
-// Older releases exempt a message from deduplication only if it has this flag and no check.
+// Older releases exempt a message from deduplication only if it has the hop count flag and no DuplicateCheck.
 func TestNeverDuplicateIsStoredAsAHopCountOfZero(t *testing.T) {
 	m := Message{TTL: NoTTL, DuplicateCheck: NeverDuplicate()}
 	var raw rawMessage

@@ -57,7 +57,7 @@ func (l *load) readOwners() column[uint64] {
 	return l.owners
 }
 
-// appendByOwner is appendToTail for a section whose messages have different owners.
+// appendByOwner is like appendToTail, but for a section whose messages have different owners.
 func (q *Queue) appendByOwner(m moment, l *load, i, j uint32) {
 	for l.read(); i < j; {
 		end, bytes := i, uint64(0)
@@ -84,7 +84,7 @@ func (x *extra) withOwner(owner, base uint64) *extra {
 	return x
 }
 
-// ownedBytes are the bytes of a list's runs by owner. It is nil while there are none.
+// ownedBytes maps each owner to the total bytes of its runs in a list. It is nil if no run has an owner.
 type ownedBytes map[Owner]uint64
 
 func (o *ownedBytes) add(x *extra, bytes uint32) {
@@ -108,7 +108,7 @@ func (o *ownedBytes) remove(x *extra, bytes uint32) {
 	}
 }
 
-// hasScheduledOwners is the flag of a queue in a snapshot that ends with the runs of schedule.owners.
+// hasScheduledOwners is the snapshot flag for a queue whose encoding ends with the runs of schedule.owners.
 const hasScheduledOwners = 32
 
 // recordOwner notes the owner of the scheduled message that was pushed last.

@@ -9,10 +9,10 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// ownedSize is the size of all messages of an owner in the model, so that a run's average size is exact.
+// ownedSize returns the fixed size that the model uses for each of an owner's messages, so run averages are exact.
 func ownedSize(o Owner) int { return 7 * int(o) }
 
-// drawOwner gives some messages an owner, once the group is at the level for that.
+// drawOwner assigns an owner to some messages, once the group's level supports owners.
 func (s *script) drawOwner(m *sentMessage, full *Message) {
 	if s.model.level < level.Third {
 		return

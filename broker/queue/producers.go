@@ -10,13 +10,13 @@ import (
 // These limits bound the memory that a queue uses to recognize duplicates. They are part of the state machine, so
 // changing one needs a new level. Exceeding a limit can let a duplicate through, but never drops a new message.
 const (
-	// MaxStampsPerProducer limits the numbers that a queue keeps for one producer. Beyond it, the lowest is forgotten.
+	// MaxStampsPerProducer limits the stamp numbers that a queue keeps per producer. The lowest is evicted first.
 	MaxStampsPerProducer = 1 << 16
-	// MaxStampsPerQueue limits the numbers of all producers. Beyond it, the least recently used producer is forgotten.
+	// MaxStampsPerQueue limits a queue's total stamp numbers. The least recently used producer is evicted first.
 	MaxStampsPerQueue = 1 << 22
-	// MaxProducersPerQueue limits the producers of a queue. Beyond it, the least recently used one is forgotten.
+	// MaxProducersPerQueue limits the producers that a queue tracks. The least recently used is evicted first.
 	MaxProducersPerQueue = 100_000
-	// ProducerIdleLimit is how long a producer is kept without a stamp. The queue's next publish after that removes it.
+	// ProducerIdleLimit is how long an idle producer is kept. Expired producers are removed on the next publish.
 	ProducerIdleLimit = 7 * 24 * time.Hour
 )
 

@@ -142,7 +142,7 @@ func TestAProducerWhoseFloorIsStuckLosesItsLowestNumbers(t *testing.T) {
 	s.publish(one, stamps...)
 	s.expect(true, stamps[1])
 	s.expect(false, stamps[0])
-	s.expect(false, stampOf(1, 0, 0)) // the limit does not raise the floor, which would lose this message
+	s.expect(false, stampOf(1, 0, 0)) // eviction must not raise the floor, or this message would be lost
 	s.expect(false, stampOf(1, 1<<20, 1<<20))
 	if table := s.state.Queue(1).producers; table.numbers != 1 || cap(table.order.Front().Value.(*producer).numbers) > 100 {
 		t.Errorf("%d numbers or their memory are kept after the floor has risen", table.numbers)

@@ -36,7 +36,7 @@ type Queue struct {
 	place           int    // 1-based index in State.holding, or 0 if absent
 	touched         uint64 // State.applies when the queue was last touched
 	deadLetterApply uint64 // the last Apply that dead-lettered messages
-	fresh           uint64 // the number of the first message that it dead-lettered
+	fresh           uint64 // number of the first dead letter created by that Apply
 }
 
 func newQueue(id ID) *Queue { return &Queue{id: id, next: 1} }
@@ -131,8 +131,8 @@ func (q *Queue) item(it *Item, c *chunk, i int, seq uint64) {
 	}
 }
 
-// failures returns a message's failed deliveries. The column details.failed counts the exceptions to the queue's rule:
-// the failed requeues in a quorum queue, and the interrupted ones in any other.
+// failures returns a message's failed-delivery count. details.failed counts only the requeues that differ from the queue
+// type's default: failed requeues in a quorum queue, and interrupted deliveries in other queues.
 func (q *Queue) failures(x *extra, o uint32) uint32 {
 	if q.settings.Quorum {
 		return x.detail().failed.get(o)

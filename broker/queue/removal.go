@@ -2,9 +2,9 @@ package queue
 
 import "github.com/warrenmq/warren/broker/level"
 
-// A queue keeps messages in three places: its list, its schedule and its pending dead letters. They leave those places
-// only through the functions in this file, each of which takes the reason. The exceptions are Release and Redelay,
-// which replace a message with its copy.
+// A queue keeps messages in three places: its list, its schedule and its pending dead letters. Messages are removed only by
+// the functions in this file, which all take the removal reason as an argument. The exceptions are Release and Redelay, which
+// replace a message with a copy.
 
 // remove takes the messages of r out of the list, and adds them to total.
 func (q *Queue) remove(m moment, r Range, as Counter, total *removed) {
@@ -38,7 +38,7 @@ func (q *Queue) removeDeadLetters(m moment, ranges []Range, as Counter) uint64 {
 	return total.messages
 }
 
-// forget removes a queue with all its contents. Its ledger goes too, so only the observer sees these counts.
+// forget removes a queue and its contents. The ledger is deleted too, so only the observer sees these removals.
 func (s *State) forget(m moment, q *Queue) uint64 {
 	s.touch(q)
 	delete(s.queues, q.id)
@@ -49,14 +49,14 @@ func (s *State) forget(m moment, q *Queue) uint64 {
 	return held
 }
 
-// DropScheduled is CancelScheduled with a reason, which must be of ClassDiscarded.
+// DropScheduled is like CancelScheduled, but records a reason, which must be a ClassDiscarded counter.
 type DropScheduled struct {
 	Queue  ID
 	As     Counter
 	Ranges []Range
 }
 
-// DropDeadLetters is DeadLettered with an outcome, which must be of ClassDeadLetterOutcome.
+// DropDeadLetters is like DeadLettered, but records an outcome, which must be a ClassDeadLetterOutcome counter.
 type DropDeadLetters struct {
 	Queue  ID
 	As     Counter
@@ -80,7 +80,7 @@ func (c Settle) Level() uint64 {
 	return level.First
 }
 
-// WithoutReason returns the command that removes or requeues the same messages as c in a group that keeps no ledgers yet.
+// WithoutReason returns the equivalent of c for a group that has no ledgers yet. It affects the same messages.
 func WithoutReason(c Command) Command {
 	switch c := c.(type) {
 	case Settle:

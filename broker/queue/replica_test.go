@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// script draws commands for a handful of queues.
+// script generates random commands for a few queues.
 type script struct {
 	t       *rapid.T
 	model   *model
@@ -137,7 +137,7 @@ func (s *script) command() Command {
 	}
 }
 
-// stamp draws numbers from a window that moves with the log, so that they repeat and floors rise.
+// stamp generates stamp numbers from a range that advances with the log, so that numbers repeat and floors rise.
 func (s *script) stamp() *Stamp {
 	floor := rapid.Uint64Range(s.index/2, s.index/2+2).Draw(s.t, "floor")
 	return &Stamp{

@@ -16,8 +16,8 @@ type Restore struct {
 	Queue  ID
 	Backup uint64 // identifies the backup; not 0
 	From   uint64 // how many of the queue's messages precede this command in the backup
-	// A nonzero Next preserves sequence numbers, and is the first number after those in the backup. The queue then
-	// rejects publishes until the restore is complete, because they would take the numbers of restored messages.
+	// Next, if nonzero, is the first sequence number after the backup's messages, whose numbers are then preserved. The queue
+	// rejects publishes until the restore completes, so that new messages cannot take those numbers.
 	Next  uint64
 	Last  bool          // the restore is complete with this command
 	Spans []RestoreSpan // cover the section, in order
@@ -34,7 +34,7 @@ type RestoreSpan struct {
 	// Delivered means that the messages may have been delivered although they were never requeued. Such messages are at
 	// the head of their queue.
 	Delivered bool
-	Seq       uint64 // the first message's number, if Restore.Next is set and they are neither scheduled nor dead
+	Seq       uint64 // first sequence number, if Restore.Next is set; unused for scheduled messages and dead letters
 	At        int64  // when they were enqueued, in Unix nanoseconds
 	Died      int64  // dead-lettering time, in Unix nanoseconds
 	Due       int64  // due time of scheduled messages, in Unix milliseconds; otherwise 0
@@ -54,7 +54,7 @@ func (c Restore) carried() Carried        { return c.messages }
 // RestoreProgress is how much of a backup a queue has loaded. It is zero for a queue that was never restored.
 type RestoreProgress struct {
 	Backup   uint64
-	Messages uint64 // includes one for each RestoreDeduplication
+	Messages uint64 // each RestoreDeduplication counts as one message
 	Complete bool
 	Numbered bool // sequence numbers are preserved: see Restore.Next
 
@@ -72,8 +72,8 @@ func (q *Queue) RestoreProgress() RestoreProgress {
 // rejectsPublishes reports whether a restore needs the queue's next sequence numbers. The receiver may be nil.
 func (p *RestoreProgress) rejectsPublishes() bool { return p != nil && p.Numbered && !p.Complete }
 
-// acceptsRestore reports whether c may start a new restore. Another restore must not be unfinished, and sequence
-// numbers can be preserved only in a queue that has never had a message.
+// acceptsRestore reports whether c may start a new restore. No other restore may be in progress, and sequence numbers can be
+// preserved only in a queue that has never held a message.
 func (q *Queue) acceptsRestore(c *Restore) bool {
 	reserved, _ := q.tx.reserved()
 	unused := q.next == 1 && q.Scheduled() == 0 && reserved == 0
@@ -136,7 +136,7 @@ func (q *Queue) loadSpans(m moment, c *Restore, l *load) {
 			q.loadDeadLetters(m, span, l, i, j)
 			q.account(m, span.Reason.deadLettered(), uint64(span.Count))
 		case span.Due != 0:
-			q.next = max(q.next, c.Next) // one of them may be released before the restore is complete
+			q.next = max(q.next, c.Next) // a scheduled message may be released before the restore completes
 			for k := i; k < j; k++ {
 				q.addScheduled(m, l, k, dueTag(l.dues.get(k)).withDue(span.Due))
 			}
@@ -179,7 +179,7 @@ func (c column[T]) fill(n, i, j uint32, v T) column[T] {
 	return c
 }
 
-// loadDeadLetters adds pending dead letters. They have no sequence number, like those that the queue refused.
+// loadDeadLetters restores pending dead letters. Like rejected publishes, they have no sequence number.
 func (q *Queue) loadDeadLetters(m moment, span *RestoreSpan, l *load, i, j uint32) {
 	for ; i < j; i++ {
 		size := l.sizes.get(i)

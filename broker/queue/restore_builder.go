@@ -9,7 +9,7 @@ type RestoreBuilder struct {
 	messages Builder
 }
 
-// NewRestoreBuilder returns a builder whose first command has the Queue, Backup, From and Next of first.
+// NewRestoreBuilder returns a builder that takes its initial Queue, Backup, From and Next from the given command.
 func NewRestoreBuilder(first Restore) (*RestoreBuilder, error) {
 	if first.Queue == 0 || first.Backup == 0 || first.Next > MaxRestoredSeq {
 		return nil, fmt.Errorf("%w: restore of queue %d from backup %x with next sequence number %d", ErrMalformed, first.Queue, first.Backup, first.Next)
@@ -54,7 +54,7 @@ func (b *RestoreBuilder) Bytes() int {
 	return b.messages.Bytes() + restoreSpanBytes*len(b.command.Spans)
 }
 
-// Seal returns the batch, which may have no messages, and starts the next one. last completes the restore.
+// Seal returns the batch, which may be empty, and starts a new one. If last is true, the batch completes the restore.
 func (b *RestoreBuilder) Seal(last bool) []byte {
 	var messages []byte
 	n := b.messages.Len()

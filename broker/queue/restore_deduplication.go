@@ -7,9 +7,9 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// RestoreDeduplication loads a part of a queue's deduplication state from a backup. It continues a Restore, counts as
-// one message in its progress, and has the same answers. It follows the messages, so an interrupted restore never
-// drops a retry of a message that the queue lacks.
+// RestoreDeduplication loads part of a queue's deduplication state from a backup. It continues a Restore, counts as one
+// message in RestoreProgress, and returns the same statuses. It is applied after the messages, so that an interrupted restore
+// cannot make the queue drop a retry of a message that was never restored.
 type RestoreDeduplication struct {
 	Queue        ID
 	Backup, From uint64
@@ -61,7 +61,7 @@ func (q *Queue) loadWindow(m moment, part *WindowPart) {
 	w := q.windows.find(part.Exchange)
 	if w == nil {
 		w = &window{exchange: part.Exchange, settings: part.Settings}
-	} else if w.settings.Header != part.Settings.Header { // a policy has changed it, which empties a window
+	} else if w.settings.Header != part.Settings.Header { // a policy changed the header, which clears the window
 		return
 	}
 	have := int(w.len())

@@ -119,7 +119,7 @@ func drawHistory(t *rapid.T, delivered bool) (h RestoreSpan) {
 	return h
 }
 
-// The batches are cut at random and repeated, and one replica restarts from snapshots.
+// Batches are split at random points and resent, and one replica restarts from snapshots.
 func TestRestoreKeepsTheHistoryOfEveryMessageOnAllReplicas(t *testing.T) {
 	useSmallChunks(t, 3, 1)
 	rapid.Check(t, func(rt *rapid.T) {

@@ -6,11 +6,11 @@ import (
 	"sort"
 )
 
-// schedule holds the messages of a queue that are not due yet. They are outside the queue's list, and have numbers
-// of their own, which ascend in the order of the log.
+// schedule holds a queue's messages that are not due yet. They are kept outside the queue's list, and are numbered
+// separately, in log order.
 //
-// There is no index by due time, which would add half as much memory again. Instead, each page knows its earliest
-// message, so a search skips most pages.
+// There is no index by due time, because it would take 50% more memory. Instead, each page tracks its earliest message, so a
+// search skips most pages.
 type schedule struct {
 	pages    []schedulePage // no page is empty
 	last     uint64         // the last number assigned; numbers are never reused, so an empty schedule is kept
@@ -33,7 +33,7 @@ type scheduledRecord struct {
 
 func (r *scheduledRecord) key() ScheduleKey { return ScheduleKey{r.tag.due(), r.number} }
 
-// schedulePage is a short list of records, so that removing one moves little.
+// schedulePage holds a small number of records, which keeps removals cheap.
 type schedulePage struct {
 	records  []scheduledRecord
 	earliest ScheduleKey
@@ -99,8 +99,8 @@ func (s *schedule) find(number uint64) *scheduledRecord {
 	return nil
 }
 
-// edit calls change for each page that has records in r, which are p.records[i:j], and returns how many those were.
-// change may alter or remove them. The receiver may be nil.
+// edit calls change for each page that has records in r, and returns the number of such records. The callback may modify or
+// remove p.records[i:j], the page's records in r. The receiver may be nil.
 func (s *schedule) edit(r Range, change func(p *schedulePage, i, j int)) (n uint64) {
 	if s == nil {
 		return 0
@@ -214,6 +214,6 @@ func (q *Queue) appendUnless(m moment, l *load, i, j uint32, skip func(place uin
 	}
 }
 
-// defersDueTimes reports whether the queue belongs to a delayed message exchange. Such a queue leaves a message's due
-// time to the queues that the exchange routes it to, so the message waits for the later of the two times.
+// defersDueTimes reports whether the queue belongs to a delayed message exchange. Such a queue ignores due times and lets the
+// destination queues apply them, so a message waits for both its delay and its due time.
 func (q *Queue) defersDueTimes() bool { return q.settings.Delays != "" }

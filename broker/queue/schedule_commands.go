@@ -24,14 +24,14 @@ type Copies struct {
 	messages Carried
 }
 
-// Reschedule gives scheduled messages another due time. The answer's Count is how many it found.
+// Reschedule changes the due time of scheduled messages. Answer.Count is the number of messages found.
 type Reschedule struct {
 	Queue  ID
 	Due    int64 // Unix milliseconds, from 0 to MaxDue
 	Ranges []Range
 }
 
-// CancelScheduled drops scheduled messages without dead-lettering them. The answer's Count is how many it found.
+// CancelScheduled drops scheduled messages without dead-lettering them. Answer.Count is the number of messages found.
 type CancelScheduled struct {
 	Queue  ID
 	Ranges []Range
@@ -171,7 +171,7 @@ func (c Redelay) applyTo(q *Queue, m moment, l *load) uint64 {
 	})
 }
 
-// replace appends the copy of each message that remove finds. It changes nothing if the section does not match.
+// replace calls remove for each original, and appends its copy if it was found. A mismatched section changes nothing.
 func (c Copies) replace(q *Queue, m moment, l *load, remove func(number uint64, size uint32) bool) (n uint64) {
 	if uint64(c.Section) >= uint64(len(c.messages.Sections)) {
 		return 0
@@ -183,7 +183,7 @@ func (c Copies) replace(q *Queue, m moment, l *load, remove func(number uint64, 
 	l.open(c.messages.batch, section)
 	defer l.open(nil, nil) // a large batch must not outlive its entry
 	l.read()
-	found := make([]bool, len(c.Numbers)) // all originals go first, so that no number can name a copy
+	found := make([]bool, len(c.Numbers)) // remove all originals first, so that no number can refer to a new copy
 	for i, number := range c.Numbers {
 		found[i] = remove(number, l.sizes.get(uint32(i)))
 		if found[i] {

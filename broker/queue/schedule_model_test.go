@@ -24,7 +24,7 @@ func (s *modelSchedule) bytes() (n uint64) {
 	return n
 }
 
-// schedules keeps a message that is not due yet, and reports whether it did.
+// schedules adds the message to the schedule if it is not due yet, and reports whether it was added.
 func (q *modelQueue) schedules(sm sentMessage, ref Ref, at time.Time) bool {
 	if !time.UnixMilli(sm.due).After(at) || q.settings.Delays != "" {
 		return false
@@ -38,7 +38,7 @@ func (q *modelQueue) schedules(sm sentMessage, ref Ref, at time.Time) bool {
 	return true
 }
 
-// due draws a time around that of the next entries.
+// due returns a random due time close to the timestamps of the upcoming entries.
 func (s *script) due() int64 { return s.now.UnixMilli() + rapid.Int64Range(-3, 3).Draw(s.t, "due")*500 }
 
 // scheduleEntry draws an entry with one command for scheduled messages, and applies it to the model.

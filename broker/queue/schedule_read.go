@@ -17,7 +17,7 @@ func (r *scheduledRecord) item() ScheduledItem {
 	return ScheduledItem{r.key(), Ref{r.index, r.ordinal}, r.size}
 }
 
-// Scheduled returns the number of scheduled messages. Messages does not include them.
+// Scheduled returns the number of scheduled messages, which Queue.Messages does not count.
 func (q *Queue) Scheduled() uint64 {
 	if q.schedule == nil {
 		return 0
@@ -25,7 +25,7 @@ func (q *Queue) Scheduled() uint64 {
 	return q.schedule.messages
 }
 
-// ScheduledBytes returns the size of the scheduled messages' bodies. Bytes does not include them.
+// ScheduledBytes returns the total body size of the scheduled messages, which Queue.Bytes does not count.
 func (q *Queue) ScheduledBytes() uint64 {
 	if q.schedule == nil {
 		return 0
@@ -91,21 +91,21 @@ func (q *Queue) EarliestScheduled(after ScheduleKey, dueBy int64, limit int) []S
 	return found.List()
 }
 
-// Earliest selects the first few of many scheduled messages, with memory for only those few.
+// Earliest selects the N earliest of any number of scheduled messages, using O(N) memory.
 type Earliest struct {
 	after, bound ScheduleKey // both exclusive
 	limit        int
 	items        []ScheduledItem
 }
 
-// NewEarliest selects up to limit messages that come after a key and are due by a time. limit must be positive.
+// NewEarliest selects up to limit messages that sort after the given key and are due by dueBy. limit must be positive.
 func NewEarliest(after ScheduleKey, dueBy int64, limit int) *Earliest {
 	return &Earliest{after: after, bound: ScheduleKey{dueBy, math.MaxUint64}, limit: limit}
 }
 
 func (e *Earliest) wants(k ScheduleKey) bool { return k.before(e.bound) && e.after.before(k) }
 
-// Add offers a message.
+// Add considers a message for the selection.
 func (e *Earliest) Add(it ScheduledItem) {
 	if !e.wants(it.ScheduleKey) {
 		return
@@ -123,9 +123,9 @@ func (e *Earliest) List() []ScheduledItem {
 	return e.items
 }
 
-// FindScheduled lists the messages with numbers in r that may have a message ID. Only a digest of the ID is compared,
-// so the caller must check each message. The search stops after about scan messages or after limit results. rest is
-// the part of r that was not searched.
+// FindScheduled lists the messages in r that may match messageID. It compares only a digest of the ID, so the caller must
+// verify each result. scan roughly limits the messages examined, and limit caps the results. rest is the part of r that was
+// not searched.
 func (q *Queue) FindScheduled(messageID string, r Range, scan, limit int) (found []ScheduledItem, rest Range) {
 	done := Range{First: 1}
 	if q.schedule == nil {
@@ -167,7 +167,7 @@ func (s *stretch) scheduledRecord() *scheduledRecord {
 	return &s.schedule.pages[s.at.chunk].records[s.at.run]
 }
 
-// nextScheduled is stretch.next for scheduled messages.
+// nextScheduled implements stretch.next for scheduled messages.
 func (s *stretch) nextScheduled(last uint64) bool {
 	s.at.run++
 	if s.at.run == len(s.schedule.pages[s.at.chunk].records) {

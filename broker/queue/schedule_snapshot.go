@@ -53,7 +53,7 @@ func (s *schedule) freeze() *schedule {
 	return &schedule{pages: slices.Clone(s.pages), last: s.last, messages: s.messages}
 }
 
-// restore reads what append wrote. The receiver may be nil.
+// restore decodes the output of schedule.append. The receiver may be nil.
 func (s *schedule) restore(r *reader) error {
 	if s == nil {
 		return nil

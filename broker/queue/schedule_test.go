@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// scheduledState returns a state whose queue 1 has n messages in entries of their own. Message i has the ID i, the
-// number i+1, and is due at a random time.
+// scheduledState returns a state whose queue 1 has n scheduled messages, one per log entry. Message i has ID i, number i+1,
+// and a random due time.
 func scheduledState(t testing.TB, n int) *State {
 	s, random := NewState(), rand.New(rand.NewPCG(1, 2))
 	var b Builder
@@ -53,7 +53,7 @@ func TestMemoryOfScheduledMessages(t *testing.T) {
 	before := heap()
 	s := scheduledState(t, n)
 	q := s.Queue(1)
-	for _, most := range []float64{36, 56} { // the second time, half of them are gone
+	for _, most := range []float64{36, 56} { // in the second round, half of the messages have been removed
 		each := (heap() - before) / float64(q.Scheduled())
 		t.Logf("%d scheduled messages take %.1f bytes each", q.Scheduled(), each)
 		if each > most {

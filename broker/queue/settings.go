@@ -18,8 +18,8 @@ type Settings struct {
 	// delivery limit only if the delivery failed.
 	Quorum bool
 
-	// Counting says which returns count toward the delivery limit of a quorum queue. Only the
-	// leader reads it: the log records each return as failed or not.
+	// Counting selects which requeues count toward a quorum queue's delivery limit. Only the leader reads this setting,
+	// because the log records whether each requeue was a failure.
 	Counting Counting
 
 	MessageTTL     Limit // milliseconds
@@ -66,7 +66,7 @@ type Settings struct {
 	GroupKey      GroupKey      // from level 3
 	Deduplication Deduplication // configures the queue's own window, from level 3
 
-	unknown string // fields of newer versions, well formed
+	unknown string // well-formed encoded fields written by newer versions
 }
 
 // level returns the lowest level that supports the settings.
@@ -125,14 +125,14 @@ const (
 	RetryReturned              // delay after a requeue that is not a failure
 )
 
-// Counting says which returned messages count as failed deliveries.
+// Counting selects which requeues count as failed deliveries.
 type Counting uint8
 
 // The rules for counting.
 const (
-	CountByDefault Counting = iota // the setting of the leader's node decides
+	CountByDefault Counting = iota // use the setting of the leader's node
 	CountFailures                  // only deliveries that failed, as in RabbitMQ 4.3
-	CountReturns                   // every return, as in RabbitMQ 4.2 and earlier
+	CountReturns                   // every requeue, as in RabbitMQ 4.2 and earlier
 )
 
 // priority returns the effective priority for a value from details.priorities.

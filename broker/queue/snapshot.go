@@ -118,7 +118,7 @@ func (s *State) appendSessions(dst []byte) []byte {
 	return dst
 }
 
-// appendSnapshot encodes all of a queue but its schedule and its windows.
+// appendSnapshot encodes a queue, except for its schedule and deduplication windows.
 func (q *Queue) appendSnapshot(dst []byte) []byte {
 	dst = q.settings.append(dst)
 	var flags byte

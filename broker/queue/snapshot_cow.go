@@ -14,7 +14,7 @@ type Frozen struct {
 	parts [][]byte // the encoded queues, parallel to ids; nil until encoded
 	next  int      // all queues before this index are encoded
 
-	schedules map[ID]*schedule // frozen with their queues' parts, and encoded by Parts
+	schedules map[ID]*schedule // frozen when the queue is encoded; encoded later by Parts
 	windows   map[ID][][]byte  // shared with the state, which never modifies them
 }
 
@@ -27,8 +27,8 @@ func (s *State) Freeze() *Frozen {
 	return f
 }
 
-// keep encodes a queue of the state that is about to change, unless it was encoded before or is
-// newer than the snapshot. The receiver may be nil.
+// keep encodes q just before it changes, unless q is already encoded or was created after the snapshot. The receiver may be
+// nil.
 func (f *Frozen) keep(q *Queue) {
 	if f == nil {
 		return

@@ -2,7 +2,7 @@ package queue
 
 import "encoding/binary"
 
-// ProducerID identifies a producer that numbers its messages. A producer whose numbers start again needs a new ID.
+// ProducerID identifies a producer that numbers its messages. A producer that restarts its numbering needs a new ID.
 type ProducerID [16]byte
 
 // Stamp makes a publish idempotent: each queue stores a given Producer and Number at most once, and confirms
@@ -11,12 +11,12 @@ type ProducerID [16]byte
 type Stamp struct {
 	Producer ProducerID
 	Number   uint64
-	// Floor is the lowest number that the producer may still publish, at most Number. From then on, the queue forgets
-	// lower numbers and treats all of them as duplicates.
+	// Floor is the lowest number that the producer may still publish. It must not exceed Number. The queue stops tracking
+	// lower numbers and treats them all as duplicates.
 	Floor uint64
 }
 
-// maxStampBytes is the most that a stamp takes in the extensible field.
+// maxStampBytes is the maximum encoded size of a stamp in a message's extensions.
 const maxStampBytes = 2 + len(ProducerID{}) + 2*binary.MaxVarintLen64
 
 // appendExtension appends the stamp as a tagged value: producer, floor uv, number minus floor uv.

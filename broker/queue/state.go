@@ -195,7 +195,7 @@ func (s *State) publish(m moment, c Publish) Answer {
 		refused, sealed := p.refusedOf(c.Seq)
 		return Answer{Status: Repeated, Seq: p.seq, Refused: refused, Sealed: sealed}
 	}
-	s.level = max(s.level, c.Level()) // a snapshot must name the level of its contents
+	s.level = max(s.level, c.Level()) // a snapshot must record the level that its contents require
 	var out outcome
 	var sealed []ID
 	if c.Refuse {
@@ -315,7 +315,7 @@ func (s *State) seal(q *Queue, c Seal) (n uint64) {
 	for r := range between(c.Held, q.next-1) {
 		n += q.live(r)
 	}
-	if prepared, _ := q.tx.reserved(); c.IfEmpty { // their transaction may be committed already
+	if prepared, _ := q.tx.reserved(); c.IfEmpty { // prepared messages may belong to an already committed transaction
 		n += prepared
 	}
 	if c.IfEmpty && s.level >= level.Fourth {
@@ -366,7 +366,7 @@ func between(rs []Range, through uint64) iter.Seq[Range] {
 			if r.First > from && !yield(Range{from, r.First - 1}) {
 				return
 			}
-			if r.Last >= through { // nothing is left, and from must not wrap
+			if r.Last >= through { // nothing is left; stop before the next start position overflows
 				return
 			}
 			from = max(from, r.Last+1)

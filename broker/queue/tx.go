@@ -7,10 +7,10 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// A transaction has one part for each log that it touches. A part consists of messages to publish and deliveries to
-// settle. A transaction with one part is a single TxCommit. Otherwise its coordinator first sends TxPrepare for
-// all parts but one, the primary's. The primary's TxCommit then decides for all of them, and TxFinish or TxAbort
-// ends the prepared parts. Every step may be repeated, and may arrive late.
+// A transaction has one part for each log that it touches. A part consists of messages to publish and deliveries to settle. A
+// single-part transaction is just one TxCommit. Otherwise one log is the primary, and the coordinator first sends TxPrepare
+// to the others. TxCommit on the primary then decides the outcome, and TxFinish or TxAbort resolves each prepared part. Any
+// step may be repeated or arrive late.
 
 // TxID identifies a transaction. A coordinator process numbers its transactions from 1.
 type TxID struct {
@@ -34,9 +34,9 @@ type TxTarget struct {
 type TxStep uint8
 
 const (
-	// TxCommit checks a part and applies it. If there are participants, it also records the decision for them.
+	// TxCommit validates and applies a part. If other logs participate, it also records the commit decision.
 	TxCommit TxStep = iota + 1
-	// TxPrepare checks a part and holds it: it reserves room for its messages and locks its deliveries.
+	// TxPrepare validates a part, reserves queue capacity for its messages and locks its deliveries.
 	TxPrepare
 	// TxFinish applies a prepared part. It must carry the part's messages again.
 	TxFinish
@@ -54,8 +54,8 @@ const (
 type Tx struct {
 	Step TxStep
 	ID   TxID
-	// Floor makes the log forget the results of the coordinator's transactions with lower numbers, and refuse to
-	// start them. Prepared parts and decisions are not affected.
+	// Floor tells the log to drop the results of this coordinator's transactions numbered below Floor, and never to start
+	// such a transaction. Prepared parts and decisions are not affected.
 	Floor uint64
 	// Finished lists transactions of the coordinator whose parts are all applied, so their decisions can be dropped.
 	Finished []uint64
@@ -119,8 +119,8 @@ const (
 	TxPrepared TxStatus = iota + 1
 	TxCommitted
 	TxAborted
-	// TxForgotten means that the log holds no part of the transaction and no decision that a participant still
-	// needs. It will not start the transaction. The transaction may have been committed earlier.
+	// TxForgotten means that the log has no prepared part or pending decision for the transaction, and will refuse to start
+	// it. The transaction may have been committed earlier.
 	TxForgotten
 )
 

@@ -1,6 +1,6 @@
 package queue
 
-// lossCounter returns the reason under which a step discards the messages of a prepared part.
+// lossCounter returns the ledger counter for the prepared messages that this step discards.
 func (s TxStep) lossCounter() (as Counter, ok bool) {
 	switch s {
 	case txAbortCorrupt:

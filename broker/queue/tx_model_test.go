@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// txModel adds transactions to the model. It keeps every result, and hides those that were forgotten.
+// txModel adds transactions to the model. It keeps every result, but hides the results that the state has dropped.
 type txModel struct {
 	*model
 	epochs    map[uint64]uint64
@@ -223,7 +223,7 @@ func (p *modelPart) seal() []byte {
 	return batch
 }
 
-// drawStep draws a step among a few transactions, so that steps repeat, conflict and come late.
+// drawStep generates a step for one of a few transactions, so that steps repeat, conflict and arrive late.
 func (s *script) drawStep(m *txModel) (Tx, *modelPart) {
 	t := s.t
 	c := Tx{
@@ -307,7 +307,7 @@ func (m *txModel) check(t *rapid.T, s *State) {
 	}
 }
 
-// TestReplicasAgreeOnTransactions is TestReplicasAgree with the steps of transactions in place of publishes.
+// TestReplicasAgreeOnTransactions is like TestReplicasAgree, with transaction steps instead of publishes.
 func TestReplicasAgreeOnTransactions(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s := &script{t: rt, model: newModel()}
@@ -368,8 +368,8 @@ func TestReplicasAgreeOnTransactions(t *testing.T) {
 	})
 }
 
-// otherCommand draws a command of the first level. It leaves body sizes to the state, because some of the messages
-// that it names may be locked.
+// otherCommand generates a level 1 command. It lets the state compute body sizes, because some of the command's messages may
+// be locked.
 func (s *script) otherCommand() Command {
 	for {
 		switch c := s.command().(type) {

@@ -91,7 +91,7 @@ func put[K comparable, V any](m *map[K]V, key K, value V) {
 	(*m)[key] = value
 }
 
-// result returns the state of a transaction, with the status 0 if it is new. It must follow advance.
+// result returns the state of a transaction, or status 0 for a new transaction. Call t.advance first.
 func (t *transactions) result(id TxID) TxResult {
 	if t.prepared[id] != nil {
 		return TxResult{Status: TxPrepared}
@@ -142,7 +142,7 @@ func (s *State) beginPart(m moment, c Tx) TxResult {
 	return s.applyPart(m, c.ID, c.Settlements, c.Messages)
 }
 
-// finishPart commits a prepared part, unless the command lacks its messages.
+// finishPart commits a prepared part, provided that the command carries the part's messages.
 func (s *State) finishPart(m moment, c Tx) TxResult {
 	p := s.txs.prepared[c.ID]
 	if messagesIn(c.Messages.Sections) != messagesIn(p.Sections) {
@@ -210,8 +210,8 @@ func (s *State) checkSettlements(settlements []TxSettlement) TxRefusal {
 	return TxRefusal{}
 }
 
-// delivered reports whether all messages of r are unsettled and were requeued at most the given number of times.
-// The count is lower than that of a delivery only after a forced recovery.
+// delivered reports whether all messages in r are unsettled and were requeued at most the given number of times. The stored
+// count can be lower than the count at delivery only after a forced recovery.
 func (q *Queue) delivered(r Range, returned uint32) bool {
 	for seq := r.First; seq <= r.Last; seq++ {
 		if it, ok := q.Lookup(seq); !ok || it.Returned > returned {
@@ -221,9 +221,9 @@ func (q *Queue) delivered(r Range, returned uint32) bool {
 	return true
 }
 
-// checkRoom requires that each queue accepts the sum of its messages. Below level 4 it creates missing queues, like a
-// publish. From level 4 it refuses a queue without settings, which may have been deleted since the coordinator looked.
-// The coordinator retries until the queue is either configured or gone from its definitions.
+// checkRoom checks that each queue has capacity for all messages addressed to it. Below level 4, it creates missing queues,
+// as a publish does. From level 4, it refuses unconfigured queues, which may have just been deleted. The coordinator then
+// retries until the queue is configured or disappears from the definitions.
 func (s *State) checkRoom(m moment, sections []Section) TxRefusal {
 	sums := make(map[ID]waiting)
 	for _, section := range sections {
@@ -315,7 +315,7 @@ func (h *txHold) unlocked(ranges []Range) []Range {
 			if l.First > r.First {
 				free = append(free, Range{r.First, l.First - 1})
 			}
-			r.First = l.Last + 1 // a lock ends at or below highest
+			r.First = l.Last + 1 // cannot overflow, because l.Last <= highest
 		}
 		if r.First <= r.Last {
 			free = append(free, r)
@@ -444,11 +444,11 @@ func (s *State) PreparedParts() iter.Seq[*PreparedPart] { return maps.Values(s.t
 // PreparedCount returns the number of prepared parts.
 func (s *State) PreparedCount() int { return len(s.txs.prepared) }
 
-// TxDecisions returns the committed transactions whose participants may not have applied their parts yet, with those
-// participants, in no order.
+// TxDecisions yields each committed transaction that may still have unapplied parts, along with its participants. The order
+// is unspecified.
 func (s *State) TxDecisions() iter.Seq2[TxID, []TxTarget] { return maps.All(s.txs.decisions) }
 
-// TxRecords returns the first and the last number of each coordinator's remembered results, in no order.
+// TxRecords yields, for each coordinator, the range of transaction numbers with stored results, in unspecified order.
 func (s *State) TxRecords() iter.Seq2[Session, Range] {
 	return func(yield func(Session, Range) bool) {
 		for incarnation, c := range s.txs.coordinators {

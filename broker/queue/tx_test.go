@@ -13,7 +13,7 @@ var (
 	txAckOne  = []TxSettlement{{Queue: 1, Outcome: TxAck, Ranges: []Range{{1, 1}}, Bytes: 1}}
 )
 
-// preparedState has a queue for 3 messages. One is in it and locked, and two are prepared in entry 3.
+// preparedState has a queue limited to 3 messages, with one locked message and two more prepared in entry 3.
 func preparedState(t testing.TB) *State {
 	s := NewState()
 	for i, batch := range [][]byte{
@@ -120,7 +120,7 @@ func TestPreparedMessagesCountTowardTheirOwner(t *testing.T) {
 	}
 }
 
-// The primary may already have committed the transaction, and with it the acknowledgement of its input.
+// The primary may already have committed the transaction, including the acknowledgement of the consumed message.
 func TestAQueueWithPreparedMessagesIsNotEmpty(t *testing.T) {
 	s := preparedState(t)
 	seal := Seal{Queue: 1, IfEmpty: true, Held: []Range{{1, 1}}}

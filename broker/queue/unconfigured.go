@@ -6,9 +6,9 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// A group cannot tell a queue that it has forgotten from one that is about to be configured. It stores an ordinary
-// publish to either. A moved or dead-lettered message is the only copy, so from level 4 it is refused instead, and
-// its source routes it again.
+// A group cannot distinguish a deleted queue from one that is not configured yet, so it stores ordinary publishes for both. A
+// moved or dead-lettered message is the only copy, so from level 4 the group refuses such a message and the source queue
+// routes it again.
 
 // refusesMoved reports whether q refuses the moved messages of a section. It accepts them if another of the
 // section's queues is known to exist, because a refusal would cause a duplicate there.

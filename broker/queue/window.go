@@ -17,8 +17,8 @@ const (
 	DefaultDeduplicationSize = 250_000
 	MaxDeduplicationSize     = 5_000_000
 
-	// MaxDeduplicationIDs limits the IDs of all windows of a group, which keeps its snapshot far below the size limit.
-	// At the limit, a window that has guaranteedIDs or more stops growing.
+	// MaxDeduplicationIDs limits the total IDs in a group's windows, to keep snapshots well below their size limit. Once the
+	// total is reached, windows with at least guaranteedIDs entries stop growing.
 	MaxDeduplicationIDs = 20_000_000
 	guaranteedIDs       = 100
 
@@ -26,7 +26,7 @@ const (
 	TrimLimit = 4096
 )
 
-// Deduplication says how long and how many IDs a window keeps. The zero value turns deduplication off.
+// Deduplication sets how many IDs a window keeps, and for how long. The zero value disables deduplication.
 type Deduplication struct {
 	TTL    uint32 // milliseconds
 	Size   uint32
@@ -62,9 +62,9 @@ const (
 
 // window holds the IDs of the messages that a queue has stored most recently, oldest first.
 //
-// Entries are kept in their snapshot encoding and never modified, so a snapshot shares them instead of copying them.
-// Each entry has a position, which may wrap around. Positions are not part of the state. An expired entry stays until
-// trim reaches it, and contains ignores it until then.
+// Entries are kept in their snapshot encoding and never modified, so a snapshot shares them instead of copying them. Each
+// entry has a position, which may wrap around and is not part of the replicated state. Expired entries are ignored by
+// window.contains until window.trim removes them.
 type window struct {
 	exchange uint64 // the serial number of the exchange that it belongs to, or 0 for the queue's own window
 	settings Deduplication
@@ -74,7 +74,7 @@ type window struct {
 	first  uint32            // position of the oldest entry
 	end    uint32            // position of the next entry
 	newest map[digest]uint32 // position of each ID's newest entry
-	peak   int               // the most entries since newest was allocated
+	peak   int               // peak entry count since the w.newest map was allocated
 }
 
 func (w *window) len() uint32 { return w.end - w.first }

@@ -32,8 +32,8 @@ func (ws *windows) find(exchange uint64) *window {
 	return nil
 }
 
-// configure applies settings to a window, if it exists, and returns the window. It removes the window if the settings
-// are off or name another header, whose values have nothing to do with the recorded IDs.
+// configure applies settings to a window, if it exists, and returns the window. It removes the window if deduplication is
+// disabled or the header has changed, since IDs from different headers are unrelated.
 func (ws *windows) configure(exchange uint64, settings Deduplication) *window {
 	w := ws.find(exchange)
 	if w == nil {
@@ -68,7 +68,7 @@ func (ws *windows) add(exchange uint64, settings Deduplication, id messageID, no
 	ws.ids++
 }
 
-// trim removes expired IDs, and returns their number. It stops after the window in which it reaches TrimLimit.
+// trim removes expired IDs and returns the count. Once the count reaches TrimLimit, it skips the remaining windows.
 func (ws *windows) trim(now int64) (removed uint64) {
 	for _, w := range ws.list {
 		removed += w.trim(now)
@@ -159,7 +159,7 @@ func (ws *windows) parts() [][]byte {
 	return parts
 }
 
-// restore decodes what parts wrote. The receiver may be nil.
+// restore decodes the output of windows.parts. The receiver may be nil.
 func (ws *windows) restore(r *reader) error {
 	if ws == nil {
 		return nil

@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// The deduplication part of TestReplicasAgree. A window keeps its size, and no TTL ends near a time of the script, so
-// the model needs to know nothing about when expired IDs are removed.
+// The deduplication part of TestReplicasAgree. Window sizes never change, and no TTL expires close to a generated timestamp,
+// so the model does not need to know when expired IDs are removed.
 
 var modelWindow = Deduplication{TTL: DefaultDeduplicationTTL, Size: 8}
 

@@ -91,7 +91,7 @@ func TestAWindowEndsByTimeAndBySize(t *testing.T) {
 	p.expect("d a c", "d a")
 	p.now = p.now.Add(time.Minute - 1)
 	p.expect("a c d", "")
-	p.now = p.now.Add(1) // a duplicate does not extend the time
+	p.now = p.now.Add(1) // a duplicate does not extend the ID's TTL
 	p.expect("a c d", "a c d")
 	p.now = p.now.Add(-time.Hour) // a new leader's clock is behind
 	p.expect("a", "")
@@ -107,7 +107,7 @@ func TestAMessageSetsItsOwnWindow(t *testing.T) {
 	p.expect("long short plain", "short")
 	p.now = p.now.Add(time.Minute)
 	p.expect("long plain", "plain")
-	p.now = p.now.Add(59 * time.Second) // removing the first entry of plain must not remove the second
+	p.now = p.now.Add(59 * time.Second) // expiring the first entry for the ID "plain" must not remove the second
 	p.expect("long plain", "long")
 }
 
@@ -157,7 +157,7 @@ func TestMessagesFromOtherQueuesAreNotDeduplicated(t *testing.T) {
 
 func TestIDsThatArriveBeforeConfigureAreRemembered(t *testing.T) {
 	p := newIDPublisher(t, Level{level.Third})
-	p.expect("a a", "a a") // the queue may be an ordinary one
+	p.expect("a a", "a a") // the queue may turn out not to deduplicate
 	p.apply(windowOf(time.Minute, 10))
 	p.expect("a b", "b")
 

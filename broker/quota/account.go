@@ -20,8 +20,8 @@ type account struct {
 	fullCause  *Cause
 	buckets    [rates]bucket
 	measuredAt time.Time
-	// waiters are the publishes that wait for a rate, in the order of their arrival. Only the first one watches the
-	// buckets. A connection has one publish waiting at most, so connections take turns.
+	// waiters holds the rate-limited publishes in arrival order. Only the first waiter polls the token buckets. Each
+	// connection has at most one waiting publish, so connections take turns.
 	waiters     []chan struct{}
 	peakWaiters int // since measuredAt
 	storage     storage
@@ -77,8 +77,8 @@ func (a *account) takeRate(bytes int, turn *chan struct{}) Wait {
 	return w
 }
 
-// checkRates returns the wait for the rate that is furthest in debt. A publish that is not first in line waits for its
-// turn in any case.
+// checkRates returns the wait for the token bucket that is furthest in debt. A publish that is not first in the wait queue
+// always waits for its turn.
 func (a *account) checkRates(first bool) (w Wait) {
 	now, scarcest := time.Now(), kind(-1)
 	for k := range rates {
@@ -156,7 +156,7 @@ func (a *account) wakeStorageWaiters() {
 	}
 }
 
-// tick ends an interval and returns the demand in it.
+// tick ends a measurement interval and returns the demand during that interval.
 func (a *account) tick(now time.Time) Demand {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -38,7 +38,7 @@ func NewLimiter() *Limiter {
 	}
 }
 
-// Set replaces a tenant's quotas with those among its configured limits. Waiting publishes see the change at once.
+// Set replaces a tenant's quotas with the quota entries in the given limits. Waiting publishes see the change at once.
 func (l *Limiter) Set(t Tenant, configured map[string]int64) {
 	want, now := limitsOf(configured), time.Now()
 	l.mu.Lock()
@@ -87,8 +87,8 @@ func (l *Limiter) StorageTenants() (tenants []Tenant) {
 	return tenants
 }
 
-// Tick ends an Interval and returns the report for the other nodes. stored becomes Report.Stored, and groups are all
-// replicated queue groups of the cluster.
+// Tick ends an Interval and returns the report for the other nodes. The stored argument becomes Report.Stored. The groups
+// argument must list all replicated queue groups in the cluster.
 func (l *Limiter) Tick(stored map[uint64]map[Tenant]uint64, groups map[uint64]bool) Report {
 	now := time.Now()
 	l.mu.Lock()

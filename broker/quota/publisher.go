@@ -2,17 +2,17 @@ package quota
 
 import "time"
 
-// Publisher admits the publishes of one connection, one at a time. It is for one goroutine. The zero value has no quotas.
+// Publisher admits one connection's publishes. It is not safe for concurrent use. The zero value has no quotas.
 type Publisher struct {
 	limiter *Limiter
-	tenants [2]Tenant // the user comes first, so that its waits do not hold up the other users of the virtual host
+	tenants [2]Tenant // user first, so that a throttled user does not block others in the virtual host
 
 	version  uint64
 	accounts [2]*account // nil for a tenant without quotas
 
 	// State of the publish that is being admitted.
-	paid int           // how many of the accounts have taken their tokens
-	turn chan struct{} // its place in line at accounts[paid], or nil
+	paid int           // number of accounts already charged
+	turn chan struct{} // entry in the wait queue of accounts[paid], or nil
 }
 
 // Publisher returns the Publisher for a connection. l may be nil.
@@ -20,7 +20,7 @@ func (l *Limiter) Publisher(vhost, user string) Publisher {
 	return Publisher{limiter: l, tenants: [2]Tenant{{User: true, Name: user}, {Name: vhost}}}
 }
 
-// Limited reports whether any quota applies, and must precede each publish. It costs one atomic load.
+// Limited reports whether any quota applies. Call it before each publish. It costs one atomic load.
 func (p *Publisher) Limited() bool {
 	if p.limiter != nil && p.limiter.version.Load() != p.version {
 		p.refresh()
@@ -38,7 +38,7 @@ func (p *Publisher) refresh() {
 	}
 }
 
-// UserStorageLimited reports whether the user has a quota on stored bytes, so that its messages need an owner.
+// UserStorageLimited reports whether the user has a storage quota, in which case messages must record their owner.
 func (p *Publisher) UserStorageLimited() bool {
 	return p.accounts[0] != nil && p.accounts[0].limitsStorage.Load()
 }
@@ -50,8 +50,8 @@ type Wait struct {
 	Retry time.Duration // if not 0, retry after this time even if Ready is not signaled
 }
 
-// Admit tries to admit a message with a body of this size that goes to a number of queues. It never blocks.
-// The caller repeats the call until the message is admitted, or calls Cancel.
+// Admit tries to admit a message, given its body size and number of destination queues. It never blocks. The caller must
+// retry until the message is admitted, or call Cancel.
 func (p *Publisher) Admit(bytes, queues int) Wait {
 	for ; p.paid < len(p.accounts); p.paid++ {
 		if a := p.accounts[p.paid]; a != nil {
@@ -69,7 +69,7 @@ func (p *Publisher) Admit(bytes, queues int) Wait {
 	return Wait{}
 }
 
-// takeStorage takes the bytes from both accounts or from neither.
+// takeStorage charges the bytes to both accounts or to neither.
 func (p *Publisher) takeStorage(bytes uint64) Wait {
 	var taken *account
 	for _, a := range p.accounts {
@@ -87,7 +87,7 @@ func (p *Publisher) takeStorage(bytes uint64) Wait {
 	return Wait{}
 }
 
-// Cancel abandons the publish that Admit has not admitted. Tokens that it has taken stay spent.
+// Cancel abandons a publish that is still waiting for admission. Tokens already taken are not refunded.
 func (p *Publisher) Cancel() {
 	if p.turn != nil {
 		p.accounts[p.paid].leave(&p.turn)

@@ -73,7 +73,7 @@ func limitsOf(configured map[string]int64) limits {
 type Cause struct {
 	// Reason is a text for clients and operators. It fits an AMQP short string.
 	Reason string
-	// Storage is set for a quota on stored bytes, and not for a rate.
+	// Storage is true for a storage quota and false for a rate quota.
 	Storage bool
 	// Full says that the wait lasts until messages are removed or the quota changes.
 	Full bool
@@ -99,8 +99,8 @@ func newCause(t Tenant, k kind, limit int64, full bool) *Cause {
 type Report struct {
 	// Demand has the tenants with recent publishes under a rate quota.
 	Demand map[Tenant]Demand
-	// Stored has an entry for each queue group that the node leads, with the bytes of the tenants that have a quota on
-	// them. The node's non-durable queues are LocalGroup.
+	// Stored maps each queue group that this node leads to the bytes stored by each tenant with a storage quota. The node's
+	// non-durable queues appear under LocalGroup.
 	Stored map[uint64]map[Tenant]uint64
 }
 
@@ -110,7 +110,7 @@ const LocalGroup = 0
 // Demand is a tenant's use of its rates on one node.
 type Demand struct{ Messages, Bytes RateDemand }
 
-// RateDemand is the use of one rate.
+// RateDemand is a node's usage of one rate quota.
 type RateDemand struct {
 	PerSecond float64
 	// Waiting is 0 if the node's share was enough. Otherwise it is the number of connections that compete for the

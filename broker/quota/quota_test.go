@@ -200,9 +200,9 @@ func TestStoredBytesOvershootByOneMessagePerNodeAtMost(t *testing.T) {
 				}
 			}
 			expectFull()
-			c.leader.Store(-1) // a group without a leader keeps its bytes
+			c.leader.Store(-1) // a leaderless group's bytes still count
 			expectFull()
-			c.leader.Store(1) // and is not counted twice afterward
+			c.leader.Store(1) // the bytes are not counted twice under a new leader
 			c.stored.Store(limit / 4)
 			expectFull()
 		})

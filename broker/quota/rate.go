@@ -19,14 +19,14 @@ const (
 	negligible = 0.01
 )
 
-// bucket is a token bucket that may go into debt. A message passes whenever there is no debt, so a message of any
-// size passes, and the next one waits until it is paid for.
+// bucket is a token bucket whose balance may go negative (debt). A message of any size is admitted when there is no debt, and
+// the next message waits until the resulting debt is repaid.
 type bucket struct {
 	share    float64 // tokens per second
 	tokens   float64
 	filledAt time.Time
 
-	// Demand is measured by the tokens that the bucket takes in, so a debt counts for as long as it is being paid.
+	// Demand is measured as the refill tokens that the bucket absorbs, so a debt counts as demand until it is repaid.
 	offered, absorbed float64 // since the last measurement
 	demand            RateDemand
 }
@@ -65,9 +65,9 @@ func (b *bucket) measure(interval time.Duration, waiting int) {
 	b.demand, b.offered, b.absorbed = d, 0, 0
 }
 
-// fairShare returns the part of limit that this node gets if it wants more than its share, by weighted max-min
-// fairness. Nodes that need less keep what they use, and the others divide the rest by their waiting connections.
-// An idle node thus holds nothing back, and can still start at once. fairShare reorders others.
+// fairShare returns the most that this node may use of limit, by weighted max-min fairness. Nodes with low demand keep what
+// they use, and the rest is split in proportion to each node's waiting connections. An idle node thus reserves nothing, but
+// can start publishing at once. fairShare reorders the others slice.
 func fairShare(limit float64, own RateDemand, others []RateDemand) float64 {
 	weight := float64(max(own.Waiting, 1))
 	total := weight

@@ -1,8 +1,8 @@
 package quota
 
 const (
-	// recentIntervals is the number of intervals, including the current one, for which a node counts the bytes that it
-	// has admitted. After that they are committed and appear in their leader's report.
+	// recentIntervals is how many intervals, including the current one, a node keeps counting the bytes it has admitted. By
+	// then, those bytes are committed and appear in the queue leader's report.
 	recentIntervals = 4
 	// warmupTicks is the number of ticks after which a node can expect all reports for a new quota.
 	warmupTicks = 2

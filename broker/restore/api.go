@@ -40,7 +40,7 @@ type Queue struct {
 	NextSeq  uint64 `json:"next_seq,omitempty"` // set only for a stream
 	Paused   bool   `json:"paused,omitempty"`
 
-	// Only a node that reports a Format accepts these.
+	// The following fields are accepted only by nodes that set Report.Format.
 	SessionNextSeq       uint64 `json:"session_next_seq,omitempty"` // set only for an MQTT session's queue
 	DeduplicationRecords uint64 `json:"deduplication_records,omitempty"`
 }
@@ -69,14 +69,14 @@ type Request struct {
 	Queues []Queue `json:"queues"`
 }
 
-// State compares a queue of the cluster with a queue of a backup.
+// State describes how a queue in the cluster relates to its counterpart in the backup.
 type State string
 
 // The states of a queue.
 const (
 	Missing  State = "missing"
 	Empty    State = "empty"
-	Occupied State = "occupied" // it has other messages, used offsets, another type, or an unfinished restore of another backup
+	Occupied State = "occupied" // has other messages, used offsets, a different type, or an unfinished restore of another backup
 	Partial  State = "partial"  // the restore has begun
 	Complete State = "complete"
 	Failed   State = "failed"
@@ -95,7 +95,7 @@ type Status struct {
 type Report struct {
 	Queues []Status `json:"queues"`
 
-	// Check also names the user and the virtual host that a new cluster is created with.
+	// The default user and virtual host of a new cluster. Set only by Check.
 	DefaultUser  string `json:"default_user,omitempty"`
 	DefaultVHost string `json:"default_vhost,omitempty"`
 	// MaxImportBytes, in the response to a check, is the largest definitions file that the caller may import.
@@ -106,13 +106,13 @@ type Report struct {
 	// Format, in the response to a check, is the newest backup format that the node reads. 0 means 1.
 	Format uint32 `json:"format,omitempty"`
 
-	// Load also counts MQTT retained messages, MQTT sessions and the checkpoints of links.
+	// Counts of MQTT retained messages, MQTT sessions and link checkpoints. Set only by Load.
 	Retained    Counts `json:"retained,omitzero"`
 	Sessions    Counts `json:"sessions,omitzero"`
 	Checkpoints Counts `json:"checkpoints,omitzero"`
 }
 
-// Limit is the highest number of objects of one kind, and how many the cluster has.
+// Limit holds the maximum and the current number of objects of one kind.
 type Limit struct {
 	Max  uint64 `json:"max"`
 	Used uint64 `json:"used"`
@@ -121,7 +121,7 @@ type Limit struct {
 // Counts are the outcomes for one type of record.
 type Counts struct {
 	Restored uint64 `json:"restored"`
-	Kept     uint64 `json:"kept"` // the cluster has a different one, which was not overwritten
+	Kept     uint64 `json:"kept"` // the cluster already has a different record, which was kept
 	Failed   uint64 `json:"failed"`
 	Reason   string `json:"reason,omitempty"` // describes the first failure
 }

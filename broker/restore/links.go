@@ -49,8 +49,8 @@ func shovelsOf(t *topology.Topology) map[workerstate.Key]topology.Parameter {
 	return shovels
 }
 
-// Checkpoints returns the checkpoints of one virtual host, or of all if vhost is empty. They must not be read later
-// than the queues are captured: a shovel would skip messages that the backup of its destination lacks.
+// Checkpoints returns the checkpoints of one virtual host, or of all if vhost is empty. Do not call it after capturing the
+// queues, or a restored shovel would skip messages that are missing from its destination's backup.
 func (l *Links) Checkpoints(vhost string) (list []*backup.Checkpoint) {
 	l.Workers.Read(func(s *workerstate.State) {
 		for r := range s.Records() {
@@ -72,7 +72,7 @@ func (l *Links) Checkpoints(vhost string) (list []*backup.Checkpoint) {
 	return slices.DeleteFunc(list, func(c *backup.Checkpoint) bool { return len(c.Data) == 0 })
 }
 
-// exportShovel makes a checkpoint independent of the cluster.
+// exportShovel converts a shovel's checkpoint to a form that another cluster can import.
 func exportShovel(t *topology.Topology, cluster string, p topology.Parameter, c *backup.Checkpoint) {
 	link, defined := t.Link(c.VHost, topology.ShovelComponent, c.Name)
 	if !defined { // it was just deleted
@@ -123,7 +123,7 @@ func (l *checkpointLoader) add(ctx context.Context, c *backup.Checkpoint) error 
 			l.counts.fail(fmt.Errorf("shovel %q in virtual host %q: %w", c.Name, c.VHost, err))
 			return nil
 		}
-	} else if _, defined := l.revisions[c.Key]; !defined { // the policies of this cluster do not call for the link
+	} else if _, defined := l.revisions[c.Key]; !defined { // no policy in this cluster defines the link
 		return nil
 	}
 	l.pending = append(l.pending, c)
@@ -133,8 +133,8 @@ func (l *checkpointLoader) add(ctx context.Context, c *backup.Checkpoint) error 
 	return l.flush(ctx)
 }
 
-// importShovel adapts a checkpoint to this cluster. An offset applies to a stream here only if that is restored from
-// the same backup. The shovel reads any other stream from its beginning.
+// importShovel adapts a checkpoint to this cluster. A stream offset is kept only if the stream is restored from the same
+// backup. The shovel reads any other stream from the beginning.
 func (l *checkpointLoader) importShovel(ctx context.Context, c *backup.Checkpoint) error {
 	p, defined := l.shovels[c.Key]
 	if !defined {
@@ -182,7 +182,7 @@ func (l *checkpointLoader) plan(s *workerstate.State) (batch []workerstate.Comma
 		r, known := s.Record(c.Key)
 		switch {
 		case !known || r.Removed || r.Revision < l.revisions[c.Key]:
-		// A federation link's own checkpoint describes its upstream as it is now.
+		// Keep a federation link's existing checkpoint, because it reflects the current state of the upstream.
 		case bytes.Equal(r.Checkpoint, c.Data), len(r.Checkpoint) > 0 && c.Kind == workerstate.Federation:
 			l.counts.Restored++
 			return true

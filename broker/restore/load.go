@@ -21,11 +21,10 @@ const (
 	patience = time.Minute
 )
 
-// Load loads the queues, MQTT state and checkpoints of a backup. Its queues must exist. It skips the messages
-// that a queue has already loaded from this backup. With overwrite, it replaces existing MQTT state and
-// shovel progress.
+// Load loads the queues, MQTT state and checkpoints of a backup. The queues must already exist. Messages already loaded from
+// this backup are skipped. If overwrite is set, Load replaces existing MQTT state and shovel progress.
 //
-// The report is valid even with an error, and then ends with the queue that was being loaded.
+// The report is valid even on error, in which case its last queue is the one that was being loaded.
 func (s *Service) Load(ctx context.Context, file io.Reader, overwrite bool) (report Report, err error) {
 	report.Queues = []Status{}
 	r, err := backup.NewReader(file)

@@ -9,12 +9,12 @@ import (
 	"github.com/warrenmq/warren/broker/mqttstate"
 )
 
-// The MQTT records that may be in flight. They leave room in the store's queue for the commands of clients.
+// Limits on in-flight MQTT records, which leave room in the store's queue for client commands.
 const (
 	mqttRecords = 1024
 	mqttBytes   = 4 << 20
 
-	exchangeBytes = 24 // per unfinished exchange
+	exchangeBytes = 24 // per unfinished QoS 2 exchange
 )
 
 // mqttLoader submits MQTT records in groups, so that they share commits.
@@ -52,8 +52,8 @@ func (l *mqttLoader) addSession(ctx context.Context, s *backup.Session) error {
 	return nil
 }
 
-// attachOutbound assigns a session's outbound exchanges to its queue. If the queue's sequence numbers differ from the
-// backup's, the exchanges would refer to the wrong messages, so they are dropped and their messages are resent.
+// attachOutbound ties a session's in-flight outbound MQTT exchanges to its queue. If the queue's sequence numbers differ from
+// the backup's, the exchanges would refer to the wrong messages, so they are dropped and the messages resent.
 func (l *mqttLoader) attachOutbound(ctx context.Context, s *backup.Session) error {
 	x := s.Exchanges
 	if len(x.Released)+len(x.Pinned) == 0 {

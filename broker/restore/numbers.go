@@ -10,9 +10,9 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Clients remember the sequence numbers of two kinds of queues: as offsets in a stream, and as packet IDs in the queue
-// of an MQTT session. A session's queue that has already had messages continues with its own numbers, because its
-// client knows those.
+// Sequence numbers are visible to clients in two places: as stream offsets, and as packet IDs for an MQTT session's queue. A
+// session queue that has already held messages keeps its own numbering instead of the backup's, because the client has seen
+// those numbers.
 
 const renumberedWarning = "it has had other messages, so the restored ones have new MQTT packet IDs, and those that were in flight are delivered again; " +
 	"to keep the IDs, delete the queue and restore it with --overwrite"
@@ -28,14 +28,14 @@ func (s *Service) nextSeq(want Queue, have leader.RestoreStatus, backup uint64) 
 		return want.NextSeq
 	}
 	unused := have.NextSeq <= 1 && have.Stored == 0
-	// An older leader does not report Numbered. Asking for numbers that are taken does no harm once a restore has begun.
+	// Older leaders do not report Numbered. Once a restore has begun, requesting numbers already in use is harmless.
 	if unused || (have.Backup == backup && (have.Numbered || s.requireLevel(level.Fourth) != nil)) {
 		return want.SessionNextSeq
 	}
 	return 0
 }
 
-// numberedQueue returns the ID of a queue that has the sequence numbers of a backup, or else 0. It needs level 4.
+// numberedQueue returns the queue's ID if it kept the backup's sequence numbers, and 0 otherwise. It needs level 4.
 func (s *Service) numberedQueue(ctx context.Context, name Name, backup uint64) (queue.ID, error) {
 	q, ok := s.find(name)
 	if !ok || q.Group == 0 {

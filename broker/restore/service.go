@@ -24,7 +24,7 @@ const concurrency = 64
 // ErrInvalid means that a request cannot be carried out as it is.
 var ErrInvalid = errors.New("invalid restore request")
 
-// Groups reaches the leaders of all queues.
+// Groups sends requests to queue leaders.
 type Groups interface {
 	RestoreStatus(ctx context.Context, id queue.ID) (leader.RestoreStatus, error)
 	// Restore applies the batches of a queue.RestoreBuilder once each and in order, until next returns io.EOF.
@@ -37,7 +37,7 @@ type Converter interface {
 	Readdress(e queue.Extensions, to queue.ID) queue.Extensions
 }
 
-// Service is a node's part of a restore. All its fields are required.
+// Service implements the node side of a restore. All fields are required.
 type Service struct {
 	Definitions core.Definitions
 	Queues      core.QueueAdmin
@@ -82,8 +82,8 @@ func (s *Service) limits() map[string]Limit {
 	return limits
 }
 
-// Delete deletes queues and exchanges with their messages, so that they can be restored. It calls deleted for each one
-// that existed, possibly concurrently.
+// Delete deletes queues and exchanges with their messages, so that they can be restored. The deleted callback runs, possibly
+// concurrently, for each object that existed.
 func (s *Service) Delete(ctx context.Context, r Request, deleted func(Name)) (Report, error) {
 	return s.each(ctx, r, func(want Queue) (Status, error) {
 		var err error
@@ -102,15 +102,15 @@ func (s *Service) Delete(ctx context.Context, r Request, deleted func(Name)) (Re
 	})
 }
 
-// Begin records in each queue that it is being restored, which completes a queue without messages. Messages that are
-// published afterwards do not count as a conflict when the restore is resumed.
+// Begin marks each queue as being restored. A queue with no messages in the backup is complete immediately. Messages
+// published after Begin do not count as a conflict when the restore is resumed.
 func (s *Service) Begin(ctx context.Context, r Request) (Report, error) {
 	return s.each(ctx, r, func(want Queue) (Status, error) {
 		q, err := s.findReplicated(want)
 		if err != nil {
 			return Status{}, err
 		}
-		if want.Paused && !want.Exchange { // first, because a repeated restore skips a complete queue
+		if want.Paused && !want.Exchange { // pause first, because a retried restore skips completed queues
 			if _, err := s.Definitions.Apply(ctx, topology.PauseQueue{VHost: q.VHost, Name: q.Name, Paused: true}); err != nil {
 				return Status{}, err
 			}
@@ -143,7 +143,7 @@ func (s *Service) begin(ctx context.Context, first queue.Restore) error {
 	})
 }
 
-// each runs do for the queues of a request. An error that concerns only one queue becomes its status.
+// each runs the callback for every queue in r. An error that affects only one queue becomes that queue's status.
 func (s *Service) each(ctx context.Context, r Request, do func(Queue) (Status, error)) (Report, error) {
 	if r.Backup == 0 || len(r.Queues) > MaxQueues {
 		return Report{}, fmt.Errorf("%w: it needs a backup ID and at most %d queues", ErrInvalid, MaxQueues)
@@ -183,7 +183,7 @@ func outcome(name Name, status Status, err error) (Status, error) {
 	return status, fmt.Errorf("%v: %w", name, err)
 }
 
-// requireLevel requires the level of the restore commands, and that of the backup's messages.
+// requireLevel checks that the cluster level supports both the restore commands and the backup's messages.
 func (s *Service) requireLevel(ofBackup uint64) (err error) {
 	if ofBackup > level.Known {
 		return fmt.Errorf("%w: the backup is from a cluster at level %d, and this node supports up to level %d; upgrade Warren", ErrInvalid, ofBackup, level.Known)

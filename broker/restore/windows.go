@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// windowMapper finds the deduplication windows of a backup's queue in this cluster.
+// windowMapper maps a backed-up queue's deduplication windows to the corresponding windows in this cluster.
 type windowMapper struct {
 	definitions core.Definitions
 	queue       *topology.Queue

@@ -44,8 +44,8 @@ type route struct {
 // NewCache returns an empty cache for publishing in a vhost.
 func NewCache(t *Table, vhost string) *Cache { return &Cache{table: t, vhost: vhost} }
 
-// Route is Table.Route in the cache's vhost. The result's slices are shared: they must
-// not be changed, and not be used after the next call. The strings are only borrowed.
+// Route is like Table.Route, for the cache's vhost. The result's slices are shared: they must not be modified, and are valid
+// only until the next call. Route does not retain its string arguments.
 func (c *Cache) Route(exchange, key string, also []string, m Message) Result {
 	at := routeKey{exchange, key}
 	r := request{key: key, also: also, message: m}

@@ -7,11 +7,11 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// A deduplicating exchange drops nothing itself. Routing tells the queues behind it to check the message against the
-// window that they keep for the exchange. A walk enters such exchanges last, so a queue that the message also reaches
-// on an ordinary path is not checked. A queue behind several of them is checked for those on the first path to it.
+// A deduplicating exchange drops nothing itself. Instead, each downstream queue checks the message against its own window for
+// that exchange. Routing visits deduplicating exchanges last, so a queue that is also reachable by an ordinary path is not
+// checked. If several deduplicating paths reach a queue, only the first path's exchanges apply.
 
-// checkFor returns the check for messages whose queues are all behind x, or nil if x does not deduplicate.
+// checkFor returns the check for a message that reaches all its queues through x, or nil if x does not deduplicate.
 func checkFor(x *topology.Exchange) *queue.DuplicateCheck {
 	if !x.Deduplication().Enabled() {
 		return nil
@@ -22,7 +22,7 @@ func checkFor(x *topology.Exchange) *queue.DuplicateCheck {
 // deferredExchange is a deduplicating exchange that a walk has reached.
 type deferredExchange struct {
 	x      *exchange
-	parent int      // the deferred exchange that led to it, as an index plus one; 0: none did
+	parent int      // 1-based index of the deferred exchange that led here; 0: none
 	before progress // the walk's progress when it entered x
 }
 
@@ -36,9 +36,9 @@ func (w *walk) found(from, to progress) []queue.ID {
 	return slices.Concat(w.queues[from.queues:to.queues], w.delayed[from.delayed:to.delayed], w.histories[from.histories:to.histories])
 }
 
-// enterDeferred continues the walk behind the deduplicating exchanges.
+// enterDeferred resumes the walk at the deferred deduplicating exchanges.
 func (w *walk) enterDeferred(v *vhost) {
-	for i := 0; i < len(w.deferred); i++ { // the list grows on the way
+	for i := 0; i < len(w.deferred); i++ { // the loop appends to w.deferred
 		w.deferred[i].before = w.progress()
 		from := len(w.path)
 		w.enter(v, w.deferred[i].x)

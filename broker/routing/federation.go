@@ -2,7 +2,8 @@ package routing
 
 import "github.com/warrenmq/warren/broker/topology"
 
-// federationUpstream is a fanout that drops a message that has reached the hop limit or has been at the downstream.
+// federationUpstream routes like a fanout exchange, but drops messages that have reached the hop limit or already passed
+// through the downstream cluster and virtual host.
 type federationUpstream struct {
 	fanout
 	maxHops        int64

@@ -20,7 +20,7 @@ type Result struct {
 	// them with Delay as its TTL, regardless of its own expiration. The slice is borrowed.
 	Delayed []queue.ID
 	Delay   time.Duration
-	// DuplicateCheck goes into the message if it has passed a deduplicating exchange, and is nil otherwise.
+	// DuplicateCheck must be attached to the message. It is nil unless the route includes a deduplicating exchange.
 	DuplicateCheck *queue.DuplicateCheck
 }
 

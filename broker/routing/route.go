@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Route finds the destination queues of a message. also holds additional routing keys (CC and BCC). m is called only if
-// an exchange needs headers or properties, and must not call the table.
+// Route finds the destination queues of a message. The "also" slice holds additional routing keys (CC and BCC). m is called
+// only if an exchange needs headers or properties, and must not call the table.
 func (t *Table) Route(vhost, exchange, key string, also []string, m Message) Result {
 	return t.find(vhost, exchange, &request{key: key, also: also, message: m})
 }
@@ -109,7 +109,7 @@ func (w *walk) run(v *vhost, x *exchange) {
 	w.enterDeferred(v)
 }
 
-// follow enters the exchanges of the path from an index on, and defers those that deduplicate.
+// follow routes through the exchanges in w.path[from:], deferring the deduplicating ones.
 func (w *walk) follow(v *vhost, from, parent int) {
 	for i := from; i < len(w.path); i++ { // the loop appends to path
 		if x := w.path[i]; x.check == nil {

@@ -77,7 +77,7 @@ func (f *fixture) link(source, destination, key string) {
 	f.apply(topology.Bind{Binding: topology.Binding{VHost: "/", Source: source, Destination: destination, ToExchange: true, RoutingKey: key}})
 }
 
-// route gives the names of the queues, sorted, "none" when the exchange is missing.
+// route returns the sorted names of the destination queues, or "none" if the exchange does not exist.
 func (f *fixture) route(exchange, key string, headers topology.Arguments) string {
 	f.Helper()
 	calls := 0

@@ -30,8 +30,8 @@ func (f *Fields) SetString(i int, s string) { f.values[i] = value{kind: kindStri
 // SetOpaque sets field i to a non-null value for which no comparison is true.
 func (f *Fields) SetOpaque(i int) { f.values[i] = value{kind: kindOpaque} }
 
-// Matches reports whether e is true, and resets all fields to null. work is an upper bound on the steps that were spent
-// on strings, which is the only cost that the size of e does not limit.
+// Matches reports whether e is true, and resets all fields to null. The work result is an upper bound on the steps spent on
+// string operations. All other costs are bounded by the size of e.
 func (f *Fields) Matches(e Expr) (ok bool, work int) {
 	f.work = 0
 	ok = e.eval(scope{fields: f}) == isTrue

@@ -35,7 +35,7 @@ func CompileLike(text, escape string) (Pattern, error) {
 	return newWildcards(elements, false), nil
 }
 
-// NoEscape is the escape of a pattern that has none.
+// NoEscape means that a pattern has no escape character.
 const NoEscape rune = -1
 
 // CompileCharacterLike compiles a LIKE pattern as JMS defines it: _ matches one UTF-8 character and % any number of
@@ -75,8 +75,8 @@ func wildcard(c rune) rune {
 type wildcards struct {
 	characters bool     // the input is UTF-8, and wildcards match line feeds
 	last       int      // the bit of a complete match
-	loops      []uint64 // the bits that a % follows
-	// rows holds one bit set per distinct literal, each as long as loops, with the elements that accept that literal.
+	loops      []uint64 // bits of the elements that are followed by %
+	// rows holds one bit set of len(loops) words per distinct literal, marking the pattern elements that match the literal.
 	// Row 0 is for any other input.
 	rows  []uint64
 	ascii [utf8.RuneSelf]uint16 // the row of each literal
@@ -168,7 +168,7 @@ func CompileRegexp(text string) (Pattern, error) {
 	if pattern.TooLarge(text) {
 		return nil, fmt.Errorf("the regular expression %.40q is too large; use fewer repetitions", text)
 	}
-	p, err := pattern.Compile(text) // by itself, because "a)(b" is valid inside a group
+	p, err := pattern.Compile(text) // Compile text alone first: an invalid pattern such as "a)(b" would become valid inside the group below.
 	if err == nil {
 		p, err = pattern.Compile(`\A(?>` + text + `)\z`)
 	}

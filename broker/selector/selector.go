@@ -60,7 +60,7 @@ type Or struct{ Left, Right Expr }
 
 func (e Or) eval(s scope) value { return logical(e.Left, e.Right, s, isTrue, isFalse) }
 
-// logical returns decisive if either operand has that value, and neutral if both have that value.
+// logical implements AND and OR. It returns decisive if either operand equals decisive, and neutral if both equal neutral.
 func logical(left, right Expr, s scope, decisive, neutral value) value {
 	l := left.eval(s)
 	if l == decisive {
@@ -149,7 +149,7 @@ func (e Like) eval(s scope) value {
 // Operator is an arithmetic operator.
 type Operator byte
 
-// The arithmetic operators. A sign is an operation whose left operand is the literal 0.
+// The arithmetic operators. Unary + and - are represented with the literal 0 as the left operand.
 const (
 	Add      Operator = '+'
 	Subtract Operator = '-'

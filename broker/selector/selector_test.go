@@ -11,7 +11,7 @@ import (
 )
 
 func TestThreeValuedLogic(t *testing.T) {
-	operands := []any{false, nil, true} // in the order in which AND is the minimum and OR the maximum
+	operands := []any{false, nil, true} // ordered so that AND is min and OR is max
 	for i, a := range operands {
 		if got := (Not{Literal{a}}).eval(scope{}); got != valueOf(operands[2-i]) {
 			t.Errorf("NOT %v = %v", a, got)

@@ -28,7 +28,7 @@ func parseEnd10(f *fields, prefix string) end {
 	return e
 }
 
-// warnOfIgnoredKeys10 accepts the keys that RabbitMQ has accepted and ignored since 4.2.
+// warnOfIgnoredKeys10 accepts, with a warning, the AMQP 1.0 keys that RabbitMQ has ignored since 4.2.
 func warnOfIgnoredKeys10(f *fields) {
 	for _, key := range []string{"dest-properties", "dest-application-properties", "dest-message-annotations"} {
 		if len(f.object(key)) > 0 {
@@ -70,7 +70,7 @@ func (a *attempt) rewrite10(m *forward.Message) error {
 	return nil
 }
 
-// annotations returns the message annotations that the shovel's keys add.
+// annotations returns the message annotations that the shovel is configured to add.
 func (a *attempt) annotations() (added wire10.Map) {
 	add := func(key wire10.Symbol, value any) { added = append(added, wire10.Entry{Key: key, Value: value}) }
 	if a.forwardHeaders {

@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// checkpointPrefix begins a checkpoint in JSON, which is kept when the parameter changes. The older form is the
-// remaining count in decimal.
+// checkpointPrefix identifies a JSON checkpoint, which survives changes to the parameter. The older format is just the
+// remaining message count in decimal.
 const checkpointPrefix = "{"
 
 // checkpoint is the replicated progress of a shovel.

@@ -14,12 +14,13 @@ import (
 	"github.com/warrenmq/warren/broker/internal/origin"
 )
 
-// rereadTimeout is how long a stream may take to deliver the last forwarded message again. A shorter stream stays silent.
+// rereadTimeout limits the wait for a stream to redeliver the last forwarded message. A stream that ends before that offset
+// delivers nothing.
 const rereadTimeout = 30 * time.Second
 
 var errStreamReplaced = errors.New("the stream is not the one that the shovel read before; it will be read from its beginning")
 
-// subscription is an open source, with what its broker has revealed about the queue.
+// subscription is a consumer on the source, plus the queue details that the source broker reported.
 type subscription struct {
 	forward.Source
 	origin   origin.Origin
@@ -27,11 +28,11 @@ type subscription struct {
 	isStream bool // known to be a stream; an offset header alone does not prove that
 }
 
-// subscribe opens the source. Unless start is nil, it replaces the configured x-stream-offset.
+// subscribe opens the source. A non-nil start overrides the configured x-stream-offset.
 type subscribe func(ctx context.Context, start any, prefetch int, noAck bool) (subscription, error)
 
-// cursor follows the position of one attempt in a stream, which does not remember acknowledgements. It wraps the
-// source, and never moves past an unacknowledged message.
+// cursor tracks an attempt's position in a stream, because streams do not record acknowledgements. The cursor wraps the
+// source and never advances past an unacknowledged message.
 type cursor struct {
 	now func() time.Time // the cluster time, because another node may continue from the position
 
@@ -42,14 +43,14 @@ type cursor struct {
 	// Set by open.
 	subscription
 	noAck   bool
-	checked bool // the first delivery fits the position; used only by Receive
+	checked bool // the first delivery matched the position; used only by Receive
 
 	mu      sync.Mutex
 	head    mark             // position after the last delivery
 	unacked []markedDelivery // oldest first; bounded by the prefetch count
 }
 
-// mark is a position, with the number of the attempt's deliveries before it.
+// mark is a stream position plus the number of deliveries that the attempt received before that position.
 type mark struct {
 	position
 	passed int64
@@ -60,7 +61,7 @@ type markedDelivery struct {
 	before mark
 }
 
-// newCursor continues at a saved position, or at the configured start if that is zero.
+// newCursor returns a cursor at the saved position, or at the configured start if saved is the zero value.
 func newCursor(d *Definition, saved position, now func() time.Time, logger *slog.Logger) *cursor {
 	c := &cursor{head: mark{position: saved}, now: now, logger: logger}
 	if saved.Source != "" {
@@ -81,7 +82,7 @@ func (c *cursor) safe() mark {
 	return c.head
 }
 
-// tracks reports whether the open source may be a stream.
+// tracks reports whether the cursor must track its position because the source may be a stream.
 func (c *cursor) tracks() bool { return c.safe().Source != "" && (c.isStream || !c.reported) }
 
 // open is a forward.OpenSource. No other method may run concurrently.
@@ -100,7 +101,7 @@ func (c *cursor) open(ctx context.Context, prefetch int, noAck bool) (_ forward.
 		*at = position{Source: at.Source, State: inQueue}
 		return c.Source, nil
 	case !c.reported && at.Stream != "":
-		at.Stream = "" // a node of an older release, so the digest must identify the stream
+		at.Stream = "" // the source node runs an older release, so identify the stream by digest
 	case c.reported && (at.State == inQueue || (at.Stream != "" && at.Stream != c.origin.Stream)):
 		c.logger.Warn("shovel's source was replaced by a new stream; reading it from its beginning")
 		*at = at.rewound()
@@ -160,7 +161,7 @@ func (c *cursor) receiveFirst(ctx context.Context) ([]forward.Message, error) {
 			"saved_offset", at.Next, "offset", offset)
 	case offset != at.Next-1 || digest != at.Digest:
 		return nil, c.rewind()
-	case c.isStream: // otherwise it could be an equal message in an ordinary queue, and is forwarded
+	case c.isStream: // in an ordinary queue this could be an identical message, which must be forwarded
 		if err == nil && !c.noAck {
 			err = c.Source.Ack([]uint64{messages[0].Tag})
 		}

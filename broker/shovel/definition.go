@@ -48,7 +48,7 @@ type Definition struct {
 	messageRate, byteRate float64
 }
 
-// end is the source or the destination. Nil means that a key was not given.
+// end describes a shovel's source or destination. A field is nil if its key was omitted.
 type end struct {
 	prefix               string // key prefix in the definition
 	protocol             string
@@ -77,7 +77,7 @@ func Parse(name string, value any) (*Definition, error) {
 	}
 	d.messageRate, _ = f.number("max-message-rate", math.MaxInt64)
 	d.byteRate, _ = f.number("max-byte-rate", math.MaxInt64)
-	f.boolean("internal")      // protects the shovel from deletion through the API of shovels
+	f.boolean("internal")      // prevents deletion through the shovel API
 	f.object("internal_owner") // only names the owner of a protected shovel
 
 	if d.ackMode == forward.NoAck && d.deleteAfter >= 0 {

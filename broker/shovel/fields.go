@@ -75,7 +75,7 @@ func (f *fields) take(key string) (any, bool) {
 	return value, ok
 }
 
-// either returns the key to read for a setting whose old name has no prefix.
+// either returns the key to read for a setting that has both a prefixed name and a legacy unprefixed name.
 func (f *fields) either(prefix, old string) string {
 	if !f.has(prefix + old) {
 		return old
@@ -94,7 +94,7 @@ func (f *fields) rejectUnknown() {
 		}
 		value := show(f.values[key])
 		if _, isString := f.values[key].(string); isString {
-			value = "a string" // the key could be something like src-password
+			value = "a string" // hide the value: the key could be something like src-password
 		}
 		unknown = append(unknown, "{"+show(key)+","+value+"}")
 	}
@@ -125,7 +125,7 @@ func (f *fields) shortString(key string) *string {
 	return s
 }
 
-// enum returns the key's value, or the first choice.
+// enum returns the key's value, defaulting to the first choice.
 func (f *fields) enum(key string, choices ...string) string {
 	s := typed[string](f, key, "binary")
 	if s == nil {

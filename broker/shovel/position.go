@@ -21,7 +21,7 @@ const (
 	sinceMargin = 5 * time.Second
 )
 
-// The values of position.State. They are stored.
+// The values of position.State. They are persisted in checkpoints.
 const (
 	atTime   = "time"   // not yet known whether the source is a stream
 	atOffset = "offset" // the source is a stream, or its messages look as if it were
@@ -38,7 +38,7 @@ type position struct {
 	Digest uint64 `json:"digest,omitempty"` // digest of the message before Next; 0: unknown
 }
 
-// rewound returns the position at the beginning of whichever stream has the source's name.
+// rewound returns a position at the start of the source stream, without the saved stream identity.
 func (p position) rewound() position { return position{Source: p.Source, State: atOffset} }
 
 // rereads reports whether the stream can be recognized only by reading the last forwarded message again.
@@ -71,8 +71,8 @@ func (d *Definition) configuredStart() any {
 	return "next"
 }
 
-// sourceFingerprint covers the keys whose change discards the position. Hosts are not among them, because one
-// cluster has many. The stream's identity shows whether another host has the same stream.
+// sourceFingerprint summarizes the settings that invalidate the saved position if they change. It excludes hosts, because a
+// cluster has many, and the stream's identity shows whether another host serves the same stream.
 func (d *Definition) sourceFingerprint() string {
 	e := &d.source
 	if d.hasTemporaryQueue() {
@@ -89,7 +89,7 @@ func (d *Definition) sourceFingerprint() string {
 	return fmt.Sprintf("%x", sum[:12])
 }
 
-// locate returns a delivery's stream offset, and a digest that is the same for each delivery of the message and is never 0.
+// locate returns a delivery's stream offset and a nonzero message digest that is stable across redeliveries.
 func locate(m *forward.Message) (offset int64, digest uint64, ok bool) {
 	content := m.Body
 	if m.AMQP10 {

@@ -23,25 +23,25 @@ const (
 	staleConsumerTimeout = 3 * time.Minute
 )
 
-// progress saves a shovel's checkpoints, and implements src-delete-after.
+// progress saves a shovel's checkpoints and implements src-delete-after.
 //
-// The checkpoint lags behind the acknowledgements, so a failure makes a shovel move too many messages rather than
-// too few. A queue-length shovel must not leave its messages behind, so it counts only the acknowledgements that
-// the source cannot lose anymore. It also finishes when the queue is empty, because the count may then be out of reach.
+// The checkpoint lags behind the acknowledgements, so a failure makes a shovel move too many messages rather than too few. A
+// queue-length shovel must not leave messages behind, so it counts only acknowledgements that are durable at the source. It
+// also finishes when the queue is empty, because it might otherwise never reach its count.
 type progress struct {
 	*attempt
 	cursor *cursor
 	conn   *amqpclient.Conn
 	queue  string
 
-	remaining int64 // count at the start of the attempt, or the constant never, or queueLength until measured
+	remaining int64 // messages left when the attempt began, or a sentinel: never, or queueLength until measured
 
 	emptySince time.Time // zero unless the queue was empty at the last check
-	emptyAcked int64     // the acknowledgements at emptySince
+	emptyAcked int64     // ack count at emptySince
 }
 
-// loadProgress reads the checkpoint. At a shovel's first start it saves the time, so that the shovel misses nothing
-// of a stream while either end is unreachable.
+// loadProgress reads the checkpoint. On a shovel's first start it saves the current time, so that the shovel does not miss
+// stream messages published while the source or destination is unreachable.
 func loadProgress(ctx context.Context, a *attempt) (*progress, error) {
 	saved, err := a.loadCheckpoint(a.handle.Checkpoint())
 	if err != nil {
@@ -52,7 +52,7 @@ func loadProgress(ctx context.Context, a *attempt) (*progress, error) {
 	return p, p.save(ctx, 0)
 }
 
-// measure takes the length of an AMQP 0-9-1 source, unless an earlier attempt has.
+// measure records the length of an AMQP 0-9-1 source queue, unless an earlier attempt already did.
 func (p *progress) measure(conn *amqpclient.Conn, queue *wire.QueueDeclareOk) {
 	p.conn, p.queue = conn, queue.Queue
 	if p.remaining == queueLength {
@@ -74,7 +74,7 @@ func (p *progress) run(ctx context.Context, from subscribe, to forward.OpenDesti
 	saving, stopSaving := context.WithCancel(ctx)
 	defer stopSaving()
 	stats, err := forward.Run(ctx, func(ctx context.Context, prefetch int, noAck bool) (forward.Source, error) {
-		// The queue's length is fixed once the destination is reachable, and before the first delivery changes it.
+		// Save the queue length now that the destination is reachable, before the first delivery changes the length.
 		if err := p.save(saving, 0); err != nil {
 			return nil, err
 		}
@@ -82,7 +82,7 @@ func (p *progress) run(ctx context.Context, from subscribe, to forward.OpenDesti
 		if err != nil {
 			return nil, err
 		}
-		// A failure is retried, because closing the source would requeue its deliveries.
+		// A failed save is retried instead of ending the attempt, which would requeue the source's deliveries.
 		p.warnIfUnsaved(saving, p.save(saving, 0))
 		opened = true
 		if p.deleteAfter != never || p.cursor.tracks() {
@@ -144,8 +144,8 @@ func (p *progress) warnIfUnsaved(ctx context.Context, err error) {
 	}
 }
 
-// queueIsEmpty reports whether the source queue has nothing more to deliver. Another consumer may be a failed
-// attempt whose deliveries are about to be requeued, so it delays the answer.
+// queueIsEmpty reports whether the source queue has nothing more to deliver. If the queue has another consumer, a true result
+// is delayed: that consumer may be a failed attempt whose deliveries are about to be requeued.
 func (p *progress) queueIsEmpty(ctx context.Context) (bool, error) {
 	queue, err := forward.EnsureQueue(ctx, p.conn, p.queue, false, nil)
 	if err != nil {

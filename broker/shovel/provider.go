@@ -106,7 +106,6 @@ func (p *Provider) Run(ctx context.Context, spec worker.Spec, h *worker.Handle) 
 	return a.forward(ctx, a.subscribe091(conn, queue.Queue))
 }
 
-// forward moves the messages.
 func (a *attempt) forward(ctx context.Context, from subscribe) error {
 	to := forward.ToDialed(a.connectDestination, a.destination.queue != nil)
 	if a.destination.protocol == amqp10 {
@@ -147,7 +146,7 @@ func (a *attempt) ensureQueue(ctx context.Context, conn *amqpclient.Conn, e *end
 	return forward.EnsureQueue(ctx, conn, *e.queue, !predeclared, e.queueArguments)
 }
 
-// sourceQueue returns the queue to consume from. For an exchange, it is an exclusive queue of conn.
+// sourceQueue returns the queue to consume from. If the source is an exchange, the queue is exclusive to conn.
 func (a *attempt) sourceQueue(ctx context.Context, conn *amqpclient.Conn) (*wire.QueueDeclareOk, error) {
 	e := &a.source
 	if e.queue != nil {
@@ -160,7 +159,7 @@ func (a *attempt) sourceQueue(ctx context.Context, conn *amqpclient.Conn) (*wire
 	return queue, err
 }
 
-// connectDestination connects and checks the queue or exchange, so that nothing is consumed that cannot be published.
+// connectDestination connects and checks the target queue or exchange, to avoid consuming unpublishable messages.
 func (a *attempt) connectDestination(ctx context.Context) (*amqpclient.Conn, error) {
 	e := &a.destination
 	conn, err := dial(ctx, a, e, &a.destinationURI, amqpclient.Dial)

@@ -75,7 +75,7 @@ func (a *attempt) rewrite(m *forward.Message) error {
 	if !a.forwardHeaders && !a.timestampHeader {
 		return nil
 	}
-	// The headers are only informative, so they do not hold up the message.
+	// The headers are only informational, so the message is forwarded even if adding them fails.
 	if properties, err := a.withHeaders(m.Properties); err == nil {
 		m.Properties = properties
 	} else if !a.warnedOfHeaders {

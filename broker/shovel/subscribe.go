@@ -31,7 +31,7 @@ func (a *attempt) subscribe091(conn *amqpclient.Conn, queue string) subscribe {
 		}
 		s := newSubscription(source, tag, conn.HasStreams())
 		if !s.reported {
-			s.isStream = arguments[streamOffset] != nil // any other queue refuses the argument
+			s.isStream = arguments[streamOffset] != nil // only streams accept this argument
 		}
 		return s, nil
 	}

@@ -4,7 +4,7 @@ import "sync/atomic"
 
 // Exchange counts an exchange's messages on this node.
 type Exchange struct {
-	In  atomic.Uint64 // published to it
+	In  atomic.Uint64 // published to the exchange
 	Out atomic.Uint64 // routed to queues, counted once per queue
 
 	History History // uses ExchangeSchema

@@ -62,8 +62,8 @@ func (h *History) Add(second int64, row []uint64, keep Retention) bool {
 	return true
 }
 
-// Shift adds an offset to every recorded row, for counts that moved to or from another node. A negative offset may make
-// samples wrap below 0, but their sum across nodes stays correct.
+// Shift adds an offset to every recorded row, to account for counts that moved to or from another node. A negative offset may
+// make samples underflow, but their sum across nodes stays correct.
 func (h *History) Shift(by []uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -186,7 +186,7 @@ func (h *History) Without(column int, second int64) float64 {
 	return float64(n) / RateWindow
 }
 
-// Changed is the second of the last change, 0 when there was none.
+// Changed returns the time of the last change in seconds, or 0 if nothing has changed.
 func (h *History) Changed() int64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -40,7 +40,7 @@ type Node struct {
 	Releases  Releases
 	Unsent    Unsent
 
-	DroppedAnnotations atomic.Uint64 // modified outcomes whose annotations a queue had no space for
+	DroppedAnnotations atomic.Uint64 // modified outcomes whose annotations did not fit in the queue
 }
 
 // AddChurn adds count to the counter for c.

@@ -2,7 +2,7 @@ package stats
 
 import "sync/atomic"
 
-// AMQP091 is the label of AMQP 0-9-1.
+// AMQP091 is the protocol label for AMQP 0-9-1 in metrics.
 const AMQP091 = "amqp091"
 
 // Protocol counts the activity of one protocol's clients on a node.
@@ -16,11 +16,11 @@ type Protocol struct {
 	Subscribers atomic.Int64 // MQTT connections that have at least one subscription
 }
 
-// Messages returns the counters of a queue type. NoQueue has the counters of publishing.
+// Messages returns the counters for a queue type. Publishes are counted under NoQueue.
 func (p *Protocol) Messages(t QueueType) *Messages { return &p.messages[t] }
 
-// ForProtocol returns the counters of the protocol with a label such as "stomp" or "mqtt311". The first call creates
-// them. A front end calls it when it starts, so that its metrics start at zero.
+// ForProtocol returns the counters for a protocol label such as "stomp" or "mqtt311", creating them on first use. Each front
+// end calls ForProtocol at startup, so that its metrics start at zero.
 func (n *Node) ForProtocol(label string) *Protocol {
 	if label == AMQP091 {
 		return &n.Protocol

@@ -2,8 +2,8 @@ package stats
 
 import "sync"
 
-// registry holds per-object counters by name, created on first use. Forget removes those of deleted objects, which
-// bounds its size.
+// registry holds per-object counters by name, created on first use. Its size is bounded because Forget removes the counters
+// of deleted objects.
 type registry[K comparable, V any] struct {
 	mu sync.RWMutex
 	of map[K]*V

@@ -6,7 +6,7 @@ import "sync/atomic"
 type Releases struct {
 	Released atomic.Uint64
 	Late     atomic.Uint64 // released more than a second after their due time
-	Lateness atomic.Uint64 // the milliseconds from due time to release, added up
+	Lateness atomic.Uint64 // total delay from due time to release, in milliseconds
 }
 
 // Count records that messages with the given due times were released. All times are in Unix milliseconds. The

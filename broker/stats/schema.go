@@ -71,7 +71,7 @@ func AppendQueueRow(row []uint64, ready, unacked, deadLetters uint64, t *Tally) 
 		t[Deliver], t[DeliverNoAck], t.DeliverGet(), t[Get], t[GetNoAck], t[GetEmpty], t[Redeliver], t[Ack], t[DiskRead], deadLetters)
 }
 
-// ChurnSchema is churn_rates, in the order of Churn.
+// ChurnSchema lists the fields of churn_rates, indexed by Churn.
 var ChurnSchema = func() (s Schema) {
 	for _, name := range churnNames {
 		s = append(s, Column{Name: name, Family: Lengths}) // as in RabbitMQ

@@ -16,7 +16,7 @@ const (
 	Classic
 	Quorum
 	Stream
-	MQTTQoS0 // stands for the in-memory delivery of QoS 0 messages, which has no acknowledgements
+	MQTTQoS0 // pseudo-type for in-memory QoS 0 delivery, which has no acknowledgements
 	queueTypes
 )
 
@@ -27,7 +27,7 @@ func (t QueueType) String() string {
 	return [queueTypes]string{"", "classic", "quorum", "stream", "mqtt_qos0"}[t]
 }
 
-// TypeOf is the type with that name, classic for an unknown one.
+// TypeOf returns the queue type with the given name, or Classic if the name is unknown.
 func TypeOf(name string) QueueType {
 	switch name {
 	case "quorum":

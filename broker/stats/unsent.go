@@ -2,14 +2,14 @@ package stats
 
 import "sync/atomic"
 
-// UnsentReason is why a front end dropped a message that no queue holds for the client.
+// UnsentReason is the reason why a front end dropped an outgoing message that is not stored in a queue.
 type UnsentReason uint8
 
-// The reasons for dropping such a message.
+// Values of UnsentReason.
 const (
 	UnsentTooLarge       UnsentReason = iota // a QoS 0 or retained message exceeds an MQTT client's maximum packet size
 	UnsentNoCredit                           // an AMQP 1.0 link has no credit for a direct reply
-	UnsentSubscriberGone                     // an exclusive or auto-delete queue ended before the commit of a message for it
+	UnsentSubscriberGone                     // an exclusive or auto-delete queue was deleted before the message was committed
 	unsentReasons
 )
 

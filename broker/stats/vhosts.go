@@ -27,7 +27,7 @@ type Disk struct {
 	History       History // uses DiskSchema
 }
 
-// DiskSchema is the part of a virtual host's message_stats that its queues count, not its clients.
+// DiskSchema lists the disk fields of a virtual host's message_stats. Queues count these, rather than clients.
 var DiskSchema = Schema{{Name: "disk_reads", Family: Rates}, {Name: "disk_writes", Family: Rates}}
 
 // Row returns the current values in DiskSchema order.

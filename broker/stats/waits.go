@@ -8,9 +8,9 @@ type WaitCause uint8
 const (
 	NotWaiting       WaitCause = iota
 	WaitAlarm                  // a memory or disk alarm
-	WaitQueue                  // a queue takes messages slowly or not at all
+	WaitQueue                  // a queue is slow or is not accepting messages
 	WaitMetadata               // the node's definitions may be out of date
-	WaitClient                 // the client does not read what it is sent
+	WaitClient                 // the client is not reading from its connection
 	WaitRateQuota              // a quota on the rate of messages or bytes
 	WaitStorageQuota           // a quota on stored bytes
 	// WaitCauses is the length of an array that is indexed by WaitCause.
@@ -22,7 +22,7 @@ func (c WaitCause) String() string {
 	return [WaitCauses]string{"none", "alarm", "queue", "metadata", "client", "rate_quota", "storage_quota"}[c]
 }
 
-// Waits counts the publishers that wait for one cause.
+// Waits holds the statistics of blocked publishers for one WaitCause.
 type Waits struct {
 	Connections atomic.Int64 // waiting now
 	Nanoseconds atomic.Int64 // total wait time of all connections

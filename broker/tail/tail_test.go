@@ -11,7 +11,7 @@ func TestTheNewestLinesAreKept(t *testing.T) {
 	var want []string
 	largest := 0
 	for i := range 1000 {
-		line := fmt.Sprintf("%*d", i%40, i) // some are longer
+		line := fmt.Sprintf("%*d", i%40, i) // vary the line length
 		if i%100 == 7 {
 			line = ""
 		}

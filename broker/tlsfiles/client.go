@@ -14,7 +14,7 @@ type Client struct {
 	Password   string // for an encrypted key
 }
 
-// Config reads the files.
+// Config loads the PEM files and returns a TLS client configuration.
 func (c Client) Config() (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: c.Unverified}
 	if c.CA != "" {

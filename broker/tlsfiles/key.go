@@ -19,7 +19,7 @@ import (
 	"hash"
 )
 
-// pair reads certificate and key, which may be encrypted.
+// pair loads the certificate and its private key. The key may be encrypted.
 func (f *Files) pair() (tls.Certificate, error) {
 	cert, err := ReadText(f.Cert)
 	if err != nil {
@@ -37,7 +37,7 @@ func (f *Files) pair() (tls.Certificate, error) {
 	return tls.X509KeyPair(cert, key)
 }
 
-// KeyPair is tls.X509KeyPair for a key that is encrypted with password, unless that is empty.
+// KeyPair is like tls.X509KeyPair, but first decrypts the key if password is not empty.
 func KeyPair(cert, key []byte, password string) (_ tls.Certificate, err error) {
 	if password != "" {
 		if key, err = decrypt(key, password); err != nil {
@@ -109,7 +109,7 @@ var (
 	}
 )
 
-// maxIterations bounds the work that a key file can ask for.
+// maxIterations limits the PBKDF2 iteration count that a key file can specify.
 const maxIterations = 10_000_000
 
 var errWrongPassword = errors.New("cannot decrypt the private key; check its password")
@@ -147,7 +147,7 @@ func decryptPKCS8(der []byte, password string) ([]byte, error) {
 	return decryptCBC(block, iv, key.Data)
 }
 
-// parameters checks that a is the supported algorithm and decodes its parameters.
+// parameters checks that the algorithm identifier equals supported, and decodes the algorithm's parameters.
 func parameters(a pkix.AlgorithmIdentifier, supported asn1.ObjectIdentifier, to any) error {
 	if !a.Algorithm.Equal(supported) {
 		return fmt.Errorf("the private key is encrypted with algorithm %v; only %v is supported", a.Algorithm, supported)

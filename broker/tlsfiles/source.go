@@ -53,7 +53,7 @@ func (s *source) stamps() (now [3]stamp) {
 	return now
 }
 
-// current is the configuration for the next client.
+// current returns the configuration to use for a new handshake.
 func (s *source) current() *tls.Config {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -68,7 +68,7 @@ func (s *source) current() *tls.Config {
 	return s.config
 }
 
-// load reads the files. The mutex is held, or s is not shared yet.
+// load reads the files. The caller must hold the mutex, unless s is not shared yet.
 func (s *source) load() error {
 	s.seen = s.stamps()
 	f := &s.files

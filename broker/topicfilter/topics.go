@@ -88,15 +88,15 @@ func (t *Topics[V]) Match(filter, from string, limit int, visit func(V)) (next s
 	return ""
 }
 
-// skip returns a lower bound for the topics after topic that match filter. filter does not match topic.
+// skip is called with a topic that does not match filter. It returns a lower bound for the next matching topic.
 func skip(filter, topic string) string {
 	if isSystem(topic) && startsWithWildcard(filter) {
-		return "%" // follows "$"
+		return "%" // the next byte after "$"
 	}
 	start := 0 // offset of the current topic level
 	for want := range strings.SplitSeq(filter, "/") {
 		if start > len(topic) {
-			return topic // it has too few levels, and its descendants may match
+			return topic // the topic has too few levels, but its descendants may match
 		}
 		level, _, _ := strings.Cut(topic[start:], "/")
 		if want != "+" && want != level {
@@ -115,5 +115,5 @@ func skip(filter, topic string) string {
 	if start == 0 {
 		return pastEnd
 	}
-	return topic[:start-1] + "0" // follows "/"
+	return topic[:start-1] + "0" // "0" is the next byte after "/"
 }

@@ -26,7 +26,7 @@ type argument struct {
 	check func(v any, all Arguments) string
 }
 
-// kinds says which queues an argument is meant for.
+// kinds is the set of queue types that an argument applies to.
 type kinds uint8
 
 const (
@@ -35,7 +35,7 @@ const (
 	all = queues | streams
 )
 
-// arguments is in RabbitMQ's order, because only the first error is reported.
+// arguments lists the queue arguments in RabbitMQ's validation order, because only the first error is reported.
 var arguments = [...]argument{
 	{"x-expires", queues, checkExpires},
 	{"x-message-ttl", queues, checkTTL},
@@ -123,7 +123,7 @@ func checkQueueArguments(q *Queue, at uint64) error {
 	return nil
 }
 
-// belongsToAType reports whether RabbitMQ 4.2 knows an argument. It accepts unknown ones on queues of every type.
+// belongsToAType reports whether RabbitMQ 4.2 knows an argument. RabbitMQ accepts unknown arguments on any queue type.
 func belongsToAType(name string) bool {
 	return slices.Contains(typeArguments[classic], name) || slices.Contains(typeArguments[quorum], name) || slices.Contains(typeArguments[stream], name)
 }

@@ -39,8 +39,8 @@ func (w *writer) bool(b bool) {
 	}
 }
 
-// value writes the AMQP type tag and the value. An unsupported type is a bug in the caller, because checkArgumentsValid
-// and the wire decoder never let one through.
+// value writes the AMQP type tag and the value. An unsupported type is a bug in the caller, because checkArgumentsValid and
+// the wire decoder reject such types.
 func (w *writer) value(v any) {
 	switch v := v.(type) {
 	case nil:

@@ -47,8 +47,8 @@ type SetParameter struct{ Parameter Parameter }
 // ClearParameter removes a parameter. It fails if the parameter does not exist.
 type ClearParameter struct{ VHost, Component, Name string }
 
-// DeclareExchange makes an exchange or finds an equivalent one. An exchange that
-// keeps messages (Exchange.KeepsMessages) gets a hidden queue in Group.
+// DeclareExchange creates an exchange, unless an equivalent one exists. An exchange that stores messages
+// (Exchange.KeepsMessages) gets a hidden queue in Group.
 type DeclareExchange struct {
 	Exchange Exchange
 	Group    uint64
@@ -62,8 +62,8 @@ type DeleteExchange struct {
 	IfUnused    bool // fail if it is the source of any binding
 }
 
-// DeclareQueue makes a queue or finds an equivalent one, which is returned as it is.
-// ServerNamed says that the broker chose the name, so that reserved prefixes are allowed.
+// DeclareQueue creates a queue, or returns an existing equivalent queue unchanged. ServerNamed means that the broker
+// generated the name, so reserved prefixes are allowed.
 type DeclareQueue struct {
 	Queue       Queue
 	ServerNamed bool
@@ -91,14 +91,14 @@ type DropTransient struct {
 	BeforeEpoch uint64
 }
 
-// DropVolatile removes non-durable exchanges with serials up to Through, and their bindings. It is used once every node
-// process that was running at their declaration has exited.
+// DropVolatile removes non-durable exchanges with serial numbers <= Through, and their bindings. It is used after all node
+// processes that were running when those exchanges were declared have exited.
 type DropVolatile struct{ Through uint64 }
 
 // Bind adds a binding, unless it already exists.
 type Bind struct {
 	Binding    Binding
-	Connection string // the requesting connection; only its owner may bind an exclusive queue
+	Connection string // the requesting connection; an exclusive queue can be bound only by its owner
 }
 
 // Unbind removes a binding, if it exists.

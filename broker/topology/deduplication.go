@@ -8,11 +8,11 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Below level 3, the deduplication arguments are stored and have no effect. A queue or exchange from that time must
-// not begin to drop messages because of an upgrade. So a declaration records whether it was made at level 3, and
-// without that mark only a policy can turn deduplication on. No policy could have those keys below level 3.
+// Below level 3, deduplication arguments are stored but ignored, and an upgrade must not make an existing queue or exchange
+// start dropping messages. Each declaration therefore records whether the cluster had reached level 3. For older
+// declarations, only a policy can enable deduplication. Policies could not contain those keys below level 3.
 
-// Deduplication returns the effective settings of a queue's own window.
+// Deduplication returns the effective settings of a queue's own deduplication window.
 func (t *Topology) Deduplication(q *Queue) queue.Deduplication {
 	user, operator := t.QueuePolicies(q)
 	on, source := policy.DeduplicationSwitch(q.Arguments, user, operator)
@@ -40,7 +40,8 @@ func onByArgument(args Arguments, user, operator *policy.Policy) bool {
 	return on && source == policy.Argument
 }
 
-// Deduplication returns the window that the queues behind the exchange keep for it. It is zero for most exchanges.
+// Deduplication returns the settings of the deduplication window that each destination queue keeps on behalf of the exchange.
+// The result is zero for most exchanges.
 func (x *Exchange) Deduplication() queue.Deduplication { return x.deduplication }
 
 // asksForDeduplication reports whether x requests deduplication, by its type or, as in LavinMQ, by an argument.
@@ -108,9 +109,9 @@ func (t *Topology) checkDeduplicatingExchange(x *Exchange, at uint64) error {
 	return checkDeduplication(x.Arguments, byType, exchangeNamed(x.VHost, x.Name), at)
 }
 
-// checkDeduplicationEquivalent rejects a redeclaration with different deduplication settings, because they would not
-// take effect. Omitting the arguments is accepted, as in RabbitMQ. Any redeclaration of a queue from before level 3 is
-// also accepted, as it was at earlier levels.
+// checkDeduplicationEquivalent rejects a redeclaration with different deduplication settings, because they would not take
+// effect. Omitting the arguments is allowed, as in RabbitMQ. Queues declared before level 3 are not checked, which preserves
+// the behavior of earlier levels.
 func checkDeduplicationEquivalent(old, declared *Queue) error {
 	if !old.sinceLevel3 {
 		return nil
@@ -126,7 +127,7 @@ func checkExchangeDeduplicationEquivalent(old, declared *Exchange) error {
 	if !old.sinceLevel3 {
 		return nil
 	}
-	current := Arguments{policy.MessageDeduplication: old.asksForDeduplication()} // its type may imply the argument
+	current := Arguments{policy.MessageDeduplication: old.asksForDeduplication()} // the exchange type may imply the argument
 	maps.Copy(current, old.Arguments)
 	if name := policy.DeduplicationDifference(current, declared.Arguments); name != "" {
 		return checkArgumentEquivalent(name, exchangeNamed(old.VHost, old.Name), old.Arguments, declared.Arguments)

@@ -133,7 +133,7 @@ func (w *writer) begin(kind byte, names ...string) {
 	}
 }
 
-// DecodeCommand undoes EncodeCommand. Byte array arguments point into b.
+// DecodeCommand decodes the output of EncodeCommand. Byte array arguments alias b.
 func DecodeCommand(b []byte) (Command, error) {
 	r := &reader{buf: b}
 	if v := r.byte(); r.err == nil && v != commandVersion {

@@ -21,9 +21,9 @@ var typeArguments = map[string][]string{
 	stream: {"x-max-length-bytes", queueType, "x-max-age", segmentSize, "x-initial-cluster-size", "x-queue-leader-locator"},
 }
 
-// comparedArguments lists the arguments that a redeclaration of q must repeat at a level.
-// Unlike RabbitMQ, Warren lets classic and quorum queues use each other's arguments.
-// Those are compared only if q was created with them.
+// comparedArguments lists the arguments that must match when q is redeclared at the given cluster level. Unlike RabbitMQ,
+// Warren lets classic and quorum queues use each other's arguments. The other type's arguments are compared only if q was
+// created with them.
 func comparedArguments(q *Queue, at uint64) []string {
 	lacks := func(name string) bool {
 		_, has := q.Arguments[name]
@@ -91,7 +91,7 @@ func checkArgumentEquivalent(name string, r resource, current, declared Argument
 	}
 }
 
-// typed formats an argument for the error that reports it as present on only one side.
+// typed formats an argument value for the error reported when only one of two declarations has the argument.
 func typed(v any, present bool) string {
 	if !present {
 		return "none"

@@ -90,7 +90,7 @@ func CheckExchangeDeletion(vhost, name string) error {
 	return nil
 }
 
-// addHidden makes the hidden queue of an exchange that keeps messages.
+// addHidden creates the hidden queue of an exchange that stores messages.
 func (t *Topology) addHidden(v *vhost, x *Exchange, group uint64, changes []Change) []Change {
 	x.DelayQueue, x.HistoryQueue = 0, 0 // ignore values from the command
 	if !x.KeepsMessages() {
@@ -110,7 +110,7 @@ func (t *Topology) addHidden(v *vhost, x *Exchange, group uint64, changes []Chan
 
 // hiddenQueue returns the hidden queue of x, or nil if it has none.
 func (t *Topology) hiddenQueue(x *Exchange) *Queue {
-	return t.byID[x.DelayQueue|x.HistoryQueue] // one of them is 0; no queue has that id
+	return t.byID[x.DelayQueue|x.HistoryQueue] // at most one is nonzero, and no queue has ID 0
 }
 
 // CheckExchangeEquivalent compares an existing exchange with its redeclaration.

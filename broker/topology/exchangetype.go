@@ -38,7 +38,7 @@ const (
 	unknownExchange = "unknown exchange type '%s'"
 )
 
-// HeadersMatch is the binding argument that says how a headers exchange compares.
+// HeadersMatch is the binding argument that selects the matching mode of a headers exchange.
 const HeadersMatch = "x-match"
 
 // KeepsMessages reports whether the exchange's type has a hidden queue.
@@ -157,7 +157,7 @@ func (v *vhost) checkBinding(x *Exchange, b *Binding) error {
 	return nil
 }
 
-// maxHashes is how many words of a topic binding may be #, as in RabbitMQ 4.3.5 and later.
+// maxHashes is the maximum number of # wildcards in a topic binding key, as in RabbitMQ 4.3.5 and later.
 const maxHashes = 2
 
 func checkTopicBinding(key string) error {
@@ -190,7 +190,8 @@ func checkHeadersBinding(b *Binding) error {
 		"Invalid x-match field type %s (value %s); expected longstr", FieldType(match), term(match))
 }
 
-// checkWeight checks the key of a binding to a hash ring, which is its number of buckets.
+// checkWeight validates a binding key of a consistent-hash exchange. The key is the binding's weight: its number of buckets
+// on the ring.
 func checkWeight(key string) error {
 	n, err := strconv.ParseInt(key, 10, 64)
 	switch {

@@ -7,9 +7,9 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 )
 
-// FederationUpstream is the type of the exchange that a downstream's federation link declares on its upstream, from
-// level 3. It is a fanout exchange that drops the messages that the downstream would drop. ExchangeTypes omits it,
-// because applications have no use for it.
+// FederationUpstream is the exchange type that a federation link declares on its upstream. It requires level 3. It routes
+// like fanout, but filters out messages that the downstream would discard. ExchangeTypes omits this type, because
+// applications do not need it.
 const FederationUpstream = "x-federation-upstream"
 
 // The arguments of a FederationUpstream exchange.
@@ -19,10 +19,10 @@ const (
 	DownstreamVHost = "x-downstream-vhost"
 )
 
-// ReceivedFrom is the header that lists the federation links that a message has crossed, the latest first.
+// ReceivedFrom is the header listing a message's federation hops, most recent first.
 const ReceivedFrom = "x-received-from"
 
-// Visited reports whether a list of federation hops, such as the header ReceivedFrom, names a cluster's vhost.
+// Visited reports whether a hop list, such as the ReceivedFrom header, contains the given cluster and vhost.
 func Visited(hops []any, cluster, vhost string) bool {
 	for _, hop := range hops {
 		if table, _ := hop.(map[string]any); table["cluster-name"] == cluster && table["vhost"] == vhost {

@@ -5,10 +5,10 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 )
 
-// Below level 3, x-group-key is stored like any unknown argument, whatever its value. A valid value takes effect when
-// the cluster reaches level 3. Unlike deduplication it needs no opt-in, because groups drop no message.
+// Below level 3, x-group-key is stored unvalidated, like any unknown argument. A valid value takes effect when the cluster
+// reaches level 3. Unlike deduplication, message grouping needs no opt-in, because it never drops messages.
 
-// checkGroupKey refuses an x-group-key that cannot work.
+// checkGroupKey validates a queue's x-group-key argument.
 func checkGroupKey(q *Queue, at uint64) error {
 	v, ok := q.Arguments[policy.GroupKeyArgument]
 	switch r := queueNamed(q.VHost, q.Name); {
@@ -21,9 +21,9 @@ func checkGroupKey(q *Queue, at uint64) error {
 	return nil
 }
 
-// checkGroupKeyEquivalent refuses a redeclaration that asks for groups that the queue was not declared with, because
-// the client would rely on an order that it does not get. It accepts one that omits the argument, and any redeclaration
-// of a queue from before level 3, as earlier levels did.
+// checkGroupKeyEquivalent rejects a redeclaration that adds or changes x-group-key, because the client would not get the
+// ordering it expects. Omitting the argument is allowed. Queues declared before level 3 are not checked, which preserves the
+// behavior of earlier levels.
 func checkGroupKeyEquivalent(old, declared *Queue) error {
 	if _, named := declared.Arguments[policy.GroupKeyArgument]; !named || !old.sinceLevel3 {
 		return nil
@@ -31,8 +31,8 @@ func checkGroupKeyEquivalent(old, declared *Queue) error {
 	return checkArgumentEquivalent(policy.GroupKeyArgument, queueNamed(old.VHost, old.Name), old.Arguments, declared.Arguments)
 }
 
-// revisableGroupKey lists x-group-key if a redeclaration may change it. An invalid value never replaces the stored
-// one, and is then refused as a difference.
+// revisableGroupKey returns x-group-key if a redeclaration may change it. An invalid value never replaces the stored value,
+// so such a redeclaration fails the equivalence check.
 func revisableGroupKey(declared *Queue, at uint64) []string {
 	if v := declared.Arguments[policy.GroupKeyArgument]; at < level.Third || (v != nil && checkGroupKey(declared, at) != nil) {
 		return nil
@@ -40,7 +40,7 @@ func revisableGroupKey(declared *Queue, at uint64) []string {
 	return []string{policy.GroupKeyArgument}
 }
 
-// groupsTurnedOn reports the queues whose stored x-group-key takes effect, when the cluster has reached level 3.
+// groupsTurnedOn returns a change for each queue whose stored x-group-key takes effect on reaching level 3.
 func (t *Topology) groupsTurnedOn() (changes []Change) {
 	for _, name := range t.VHosts() {
 		for _, q := range sortedQueues(t.vhosts[name].queues) {

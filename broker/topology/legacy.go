@@ -5,8 +5,8 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 )
 
-// HasLegacyArguments reports whether the queue was declared below level 3 with an argument that has a meaning only from
-// that level. Declaring it again would turn deduplication on, or refuse the argument, unless DeclareQueue.Legacy is set.
+// HasLegacyArguments reports whether the queue was declared below level 3 with an argument introduced in level 3. Re-creating
+// the queue without DeclareQueue.Legacy would enable deduplication or reject the argument.
 func (q *Queue) HasLegacyArguments() bool {
 	_, deduplicates := q.Arguments[policy.MessageDeduplication]
 	_, groups := q.Arguments[policy.GroupKeyArgument]
@@ -27,7 +27,7 @@ func (t *Topology) declarationLevel(legacy bool) uint64 {
 	return t.level
 }
 
-// trailingFlag ends a command with a flag. It writes nothing for false, so older nodes can decode that command.
+// trailingFlag appends an optional flag to a command. False is omitted, so older nodes can still decode the command.
 func (w *writer) trailingFlag(set bool) {
 	if set {
 		w.bool(true)

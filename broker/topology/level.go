@@ -10,7 +10,7 @@ func (t *Topology) Level() uint64 { return t.level }
 // the owner stores it, and all replicas must set it at the same log entry.
 // SetLevel returns the changes that the new rules make to existing definitions.
 func (t *Topology) SetLevel(n uint64) (changes []Change) {
-	rematch := (t.level < level.Second) != (n < level.Second) // patterns match differently
+	rematch := (t.level < level.Second) != (n < level.Second) // level 2 changes how policy patterns match
 	third := t.level < level.Third && n >= level.Third
 	t.level = n
 	for _, name := range t.VHosts() {

@@ -66,7 +66,7 @@ func (t *Topology) checkQueueLimits(v *vhost, c DeclareQueue) error {
 	return t.checkQueueCount(v, c.Queue.Name, c.Max, 0)
 }
 
-// CheckQueueReplacement fails if the limits would not allow declaring an existing queue again after its deletion.
+// CheckQueueReplacement returns an error if the limits would prevent re-creating q after deleting it.
 func (t *Topology) CheckQueueReplacement(q *Queue, limits Limits) error {
 	v, err := t.vhost(q.VHost)
 	if err != nil {
@@ -75,7 +75,7 @@ func (t *Topology) CheckQueueReplacement(q *Queue, limits Limits) error {
 	return t.checkQueueCount(v, q.Name, limits.Queues, 1)
 }
 
-// checkQueueCount refuses one more queue in v, after the given number of its queues is deleted.
+// checkQueueCount checks that the limits allow one more queue in v, assuming the given number are deleted first.
 func (t *Topology) checkQueueCount(v *vhost, name string, clusterMax uint64, deleted int) error {
 	if IsReplyQueue(name) {
 		return nil

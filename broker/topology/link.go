@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// The components of the parameters that make the cluster move messages.
+// The runtime parameter components for shovels and federation.
 const (
 	ShovelComponent   = "shovel"
 	UpstreamComponent = "federation-upstream"
@@ -20,12 +20,12 @@ func IsLink(component string) bool {
 // Pause is the reason that a shovel or federation upstream is paused.
 type Pause uint8
 
-// The values are stored and must not change.
+// Pause reasons. The values are persisted and must not change.
 const (
 	NotPaused        Pause = iota
 	PausedByOperator       // with PauseLink
 	PausedByImport         // with SetPausedParameter
-	PausedByUpgrade        // stored below level 3, when it had no effect
+	PausedByUpgrade        // the parameter was created below level 3, where it was ignored
 )
 
 // Link is the state of a shovel or federation upstream, apart from the value of its parameter.
@@ -48,8 +48,8 @@ type SetPausedParameter struct{ Parameter Parameter }
 func (PauseLink) command()          {}
 func (SetPausedParameter) command() {}
 
-// RequireLinks refuses PauseLink and SetPausedParameter below the level that introduces them. The proposer must
-// call it, because an older node cannot decode these commands.
+// RequireLinks returns an error if the cluster level is too low for PauseLink and SetPausedParameter. It must be called
+// before proposing either command, because older nodes cannot decode them.
 func (t *Topology) RequireLinks() error {
 	return t.RequireLevel(level.Third, "pausing or resuming a shovel or federation upstream")
 }

@@ -20,7 +20,7 @@ type linkStep struct {
 	want    Link
 }
 
-// runLinkSteps passes each command through its encoding, and the state through a snapshot.
+// runLinkSteps runs the steps, round-tripping each command through its encoding and the state through a snapshot.
 func runLinkSteps(t *testing.T, top *Topology, steps []linkStep) {
 	t.Helper()
 	for _, step := range steps {

@@ -12,7 +12,7 @@ import (
 // VHosts lists the names of the vhosts, sorted.
 func (t *Topology) VHosts() []string { return slices.Sorted(maps.Keys(t.vhosts)) }
 
-// VHost finds a vhost, nil when there is none.
+// VHost returns the named vhost, or nil if it does not exist.
 func (t *Topology) VHost(name string) *VHost {
 	if v := t.vhosts[name]; v != nil {
 		return v.def
@@ -37,7 +37,7 @@ func (t *Topology) Bound(b *Binding) bool {
 // Serial returns the serial of the most recently created exchange or binding.
 func (t *Topology) Serial() uint64 { return t.serial }
 
-// Exchange finds an exchange, nil when there is none.
+// Exchange returns the named exchange, or nil if it does not exist.
 func (t *Topology) Exchange(vhost, name string) *Exchange {
 	if v := t.vhosts[vhost]; v != nil {
 		return v.exchanges[name]
@@ -171,8 +171,8 @@ func (t *Topology) FindQueue(vhost, name, connection string) (*Queue, error) {
 	return q, nil
 }
 
-// FindExchange looks up an exchange for a passive declare. It fails with 403 for the default exchange, and with 404 if
-// the exchange is missing. A permission error ranks between these two.
+// FindExchange looks up an exchange for a passive declare. It fails with 403 for the default exchange, and with 404 if the
+// exchange is missing. A permission error takes precedence over the 404, but not over the 403.
 func (t *Topology) FindExchange(vhost, name string) (*Exchange, error) {
 	if err := checkNotDefault(name); err != nil {
 		return nil, err

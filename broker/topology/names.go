@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// maxName is the length of AMQP's short string.
+// maxName is the maximum length of a name, which must fit in an AMQP short string.
 const maxName = 255
 
 // namePrefix is the argument that sets the prefix of a server-generated queue name. It is not stored.

@@ -6,9 +6,9 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-// OrderBindings puts existing bindings of one consistent-hash exchange into the given order, which decides the keys
-// that each gets. Other bindings keep their positions. It is one step, so no message is unroutable meanwhile.
-// Repeating it changes nothing.
+// OrderBindings reorders existing bindings of a consistent-hash exchange. The order determines which routing keys map to each
+// binding. Unlisted bindings keep their positions. The command is idempotent and atomic, so messages stay routable
+// throughout.
 type OrderBindings struct {
 	VHost    string
 	Bindings []Binding
@@ -16,13 +16,13 @@ type OrderBindings struct {
 
 func (OrderBindings) command() {}
 
-// RequireOrdering refuses OrderBindings below the level that introduces it. The proposer must call it, because an older
-// node cannot decode the command.
+// RequireOrdering returns an error if the cluster level is too low for OrderBindings. It must be called before proposing the
+// command, which older nodes cannot decode.
 func (t *Topology) RequireOrdering() error {
 	return t.RequireLevel(level.Fourth, "reordering the bindings of a consistent-hash exchange")
 }
 
-// Ordered reports whether the bindings of c exist and already have that order.
+// Ordered reports whether the bindings listed in c exist and are already in the requested order.
 func (t *Topology) Ordered(c OrderBindings) bool {
 	_, serials, err := t.findOrdered(c)
 	return err == nil && slices.IsSorted(serials)
@@ -63,7 +63,7 @@ func (t *Topology) orderBindings(c OrderBindings) (Result, error) {
 		if old.Serial == serials[i] {
 			continue
 		}
-		now := *old // readers may keep the old value
+		now := *old // copy, because readers may still hold the old value
 		now.Serial = serials[i]
 		v.link(now.Identity(), &now)
 		removed, added = append(removed, v.bindingChange(BindingRemoved, old)), append(added, v.bindingChange(BindingAdded, &now))

@@ -59,7 +59,7 @@ func (t *Topology) hasScope(vhost string) error {
 	return err
 }
 
-// sameJSON is stricter than SameValue: 1 and 1.0 are shown differently.
+// sameJSON is like SameValue, but distinguishes 1 from 1.0 because they are displayed differently.
 func sameJSON(a, b any) bool {
 	v, w := writer{}, writer{}
 	v.value(a)
@@ -81,7 +81,7 @@ func (t *Topology) Parameter(vhost, component, name string) (Parameter, bool) {
 	return p, ok
 }
 
-// ClusterName returns the cluster_name parameter, or configured if it is not set.
+// ClusterName returns the value of the cluster_name parameter, falling back to the configured name.
 func (t *Topology) ClusterName(configured string) string {
 	p, _ := t.Parameter("", "", "cluster_name")
 	if name, named := p.Value.(string); named {

@@ -16,8 +16,8 @@ type PauseQueue struct {
 
 func (PauseQueue) command() {}
 
-// RequirePausing refuses PauseQueue below the level that introduces it. The proposer must call it, because an older
-// node cannot decode the command.
+// RequirePausing returns an error if the cluster level is too low for PauseQueue. It must be called before proposing the
+// command, which older nodes cannot decode.
 func (t *Topology) RequirePausing() error { return t.RequireLevel(level.Third, "pausing a queue") }
 
 func (t *Topology) pauseQueue(c PauseQueue) (Result, error) {
@@ -35,7 +35,7 @@ func (t *Topology) pauseQueue(c PauseQueue) (Result, error) {
 	if old.Paused == c.Paused {
 		return Result{Queue: old}, nil
 	}
-	now := *old // readers may keep the old value
+	now := *old // copy, because readers may still hold the old value
 	now.Paused = c.Paused
 	t.forget(old)
 	t.keep(v, &now)

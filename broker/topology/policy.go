@@ -238,7 +238,7 @@ func (t *Topology) Policies(vhost string, operator bool) []*policy.Policy {
 	return nil
 }
 
-// Policy finds a policy or an operator policy, nil when there is none.
+// Policy returns the named policy or operator policy, or nil if it does not exist.
 func (t *Topology) Policy(vhost string, operator bool, name string) *policy.Policy {
 	if v := t.vhosts[vhost]; v != nil {
 		return v.policies.rules(operator).byName[name]

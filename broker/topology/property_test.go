@@ -146,8 +146,8 @@ func randomPolicy(r *rand.Rand) policy.Policy {
 	return p
 }
 
-// TestReplicasAgree applies the same commands to two replicas, the second of which
-// gets them through the encoding and is restored from a snapshot now and then.
+// TestReplicasAgree applies the same commands to two replicas. The second replica receives commands that were encoded and
+// decoded, and is periodically restored from a snapshot.
 func TestReplicasAgree(t *testing.T) {
 	for s := *seed; s < *seed+5; s++ {
 		r := rand.New(rand.NewPCG(s, s))
@@ -182,7 +182,7 @@ func TestReplicasAgree(t *testing.T) {
 	}
 }
 
-// TestChangesReproduceTheState replays the changes into a bare set and compares it with the contents.
+// TestChangesReproduceTheState replays the reported changes into a plain set, which must match Contents.
 func TestChangesReproduceTheState(t *testing.T) {
 	r := rand.New(rand.NewPCG(*seed, 7))
 	top := New()

@@ -12,7 +12,7 @@ const (
 // Quotas lists the names of the quotas.
 func Quotas() []string { return []string{MaxPublishRate, MaxPublishByteRate, MaxStoredBytes} }
 
-// RequireQuotas refuses limits that include a quota below the level that introduces quotas.
+// RequireQuotas returns an error if limits includes a quota and the cluster level is too low for quotas.
 func (t *Topology) RequireQuotas(limits map[string]int64) error {
 	for _, name := range Quotas() {
 		if _, set := limits[name]; set {

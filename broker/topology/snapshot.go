@@ -56,7 +56,7 @@ func (t *Topology) AppendSnapshot(dst []byte) []byte {
 
 // RestoreTopology builds a Topology from a snapshot. It rejects malformed or inconsistent snapshots.
 func RestoreTopology(snapshot []byte) (*Topology, error) {
-	r := &reader{buf: slices.Clone(snapshot)} // byte array arguments point into it
+	r := &reader{buf: slices.Clone(snapshot)} // cloned because decoded byte arrays alias the buffer
 	if v := r.byte(); r.err == nil && v != snapshotVersion {
 		return nil, fmt.Errorf("topology: snapshot has format version %d, but this node supports version %d", v, snapshotVersion)
 	}

@@ -13,8 +13,8 @@ func NewEventExchange(vhost string) Exchange {
 	return Exchange{VHost: vhost, Name: EventExchange, Type: Topic, Durable: true, Internal: true}
 }
 
-// declaredByNodes reports whether an exchange is exempt from CheckNewExchange, which has already refused the
-// declarations of clients.
+// declaredByNodes reports whether name is a system exchange that nodes may declare without CheckNewExchange. A client's
+// declaration never gets this far, because it has already failed that check.
 func (t *Topology) declaredByNodes(name string) bool {
 	return name == LogExchange || (name == EventExchange && t.level >= level.Third)
 }

@@ -134,9 +134,8 @@ func plain(v any) string {
 
 func quoted(v any) string { return "'" + plain(v) + "'" }
 
-// SameValue compares field values as RabbitMQ does: by value, not by the width or
-// the name of the type. Integers of all widths are one kind, floats another, and
-// strings and byte arrays a third.
+// SameValue compares field values as RabbitMQ does, ignoring their exact AMQP type. Integers of different widths can be
+// equal, as can floats of different widths, and a string can equal a byte array.
 func SameValue(a, b any) bool {
 	if x, ok := Integer(a); ok {
 		y, ok := Integer(b)

@@ -21,7 +21,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// DefaultVHost exists from the start.
+// DefaultVHost is the vhost that every new cluster has.
 const DefaultVHost = "/"
 
 // Topology is the state machine of the definitions. It is not safe for concurrent use.

@@ -98,8 +98,8 @@ func TestStreamKeepsItsTypeAndSettings(t *testing.T) {
 	}
 }
 
-// An argument that the queue type lacks in RabbitMQ is compared only if the existing queue has it (compatibility row
-// E2).
+// If RabbitMQ does not support an argument for a queue type, a redeclaration compares that argument only when the existing
+// queue has it (compatibility row E2).
 func TestRedeclareMayAddArgumentsUnknownToTheQueueType(t *testing.T) {
 	top := world(t)
 	for _, c := range []struct {

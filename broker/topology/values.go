@@ -74,8 +74,8 @@ type Queue struct {
 	Paused      bool   // delivers nothing; only PauseQueue changes it
 
 	// A hidden queue belongs to an exchange: clients cannot name it, and Queues does not list it.
-	Delays string // the x-delayed-message exchange whose delayed messages it keeps
-	Keeps  string // the x-recent-history exchange whose last messages it keeps
+	Delays string // name of the x-delayed-message exchange that owns this queue
+	Keeps  string // name of the x-recent-history exchange that owns this queue
 
 	sinceLevel3 bool // it was declared at level 3 or later: see deduplication.go
 }

@@ -10,7 +10,7 @@ import (
 // destination, for cascading deletes.
 type vhost struct {
 	name      string
-	def       *VHost // replaced, never changed
+	def       *VHost // copy-on-write
 	limits    map[string]int64
 	exchanges map[string]*Exchange
 	queues    map[string]*Queue // queues visible to clients
@@ -62,8 +62,8 @@ func (t *Topology) declareVHost(c DeclareVHost) (Result, error) {
 	return Result{Created: true, Changes: t.addVHost(c.VHost, nil)}, nil
 }
 
-// QueueTypeName translates the Erlang module name of a queue type, which RabbitMQ also stores as
-// a default queue type, to the type's name. It returns any other text unchanged.
+// QueueTypeName converts a queue type's Erlang module name to the type name, and returns other text unchanged. RabbitMQ may
+// store either form as a vhost's default queue type.
 func QueueTypeName(text string) string {
 	for _, name := range [...]string{classic, quorum, stream} {
 		if text == "rabbit_"+name+"_queue" {

@@ -66,7 +66,7 @@ func beginPublish(from parent, to []queue.ID, m *queue.Message) *trace.Span {
 		number("messaging.message.body.size", len(m.Body)), number("warren.queues", len(to)))
 }
 
-// waiting ends a span when the outcome of its message is known.
+// waiting is a confirm listener that ends a publish span once the outcome of the publish is known.
 type waiting struct {
 	t    *Tracer
 	next confirm.Hearer // may be nil
@@ -113,7 +113,7 @@ func (d *deliveries) Deliver(ds []leader.Delivery) {
 	d.Deliveries.Deliver(ds)
 }
 
-// delivered notes the moment at which a message reached the node of its consumer.
+// delivered records a span when a message reaches its consumer's node.
 func (t *Tracer) delivered(id queue.ID, d *leader.Delivery) {
 	from, traced := parentOf(&d.Message)
 	if !traced {

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Committer traces the messages of the transactions that go through next. Their spans last as long as the commit.
+// Committer wraps next to trace transactional publishes. Each message's span covers the whole commit.
 func (t *Tracer) Committer(next core.Committer) core.Committer { return committer{t, next} }
 
 type committer struct {

@@ -48,7 +48,7 @@ type Config struct {
 	Endpoint string
 	Node     string
 	Version  string
-	// QueueName finds a queue's name; false when there is no such queue any more.
+	// QueueName returns a queue's name, or false if the queue no longer exists.
 	QueueName func(queue.ID) (string, bool)
 	Logger    *slog.Logger // default slog.Default()
 }
@@ -74,7 +74,7 @@ func ParseEndpoint(endpoint string) (address string, secure bool, err error) {
 	return u.Host, u.Scheme == "https", nil
 }
 
-// New makes a Tracer; it connects when there is something to send.
+// New returns a Tracer, which connects to the collector on its first export.
 func New(cfg Config) (*Tracer, error) {
 	if cfg.QueueName == nil {
 		return nil, errors.New("tracing: Config requires a function that resolves queue names")

@@ -9,10 +9,10 @@ type liveEntry struct {
 	ordinals []uint32
 }
 
-// filling reports whether messages should be spilled. The caller holds mu.
+// filling reports whether memory use exceeds half the limit, so messages should spill to disk. The caller holds mu.
 func (l *Log) filling() bool { return l.kept > l.limit/2 }
 
-// oldest returns the entries for the next file, or none if nothing needs to be spilled.
+// oldest returns the oldest entries to write to the next spill file, or none if nothing needs to be spilled.
 func (l *Log) oldest() (entries []liveEntry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -19,7 +19,7 @@ type nodes struct {
 
 const nodeBytes, letterBytes = 1 << 20, 16 << 10
 
-// newNodes creates queue i+1 on node homes[i]. ways maps each queue to its dead-letter target.
+// newNodes creates queue i+1 on node homes[i]. The routes map gives each queue's dead-letter target.
 func newNodes(t *testing.T, homes []int, routes map[queue.ID]queue.ID) *nodes {
 	n := &nodes{t: t, homes: make(map[queue.ID]int), routes: routes, seqs: make(map[queue.Session]uint64)}
 	for i, home := range homes {
@@ -44,7 +44,7 @@ func (n *nodes) propose(node int, batch []byte) (answers []queue.Answer) {
 	return answers
 }
 
-// put publishes a message as its edge would; false when it is refused or waits.
+// put publishes a message as an edge would. It returns false if the publish is rejected or has to wait.
 func (n *nodes) put(to queue.ID, m queue.Message) bool {
 	home := n.homes[to]
 	way := queue.Session{Incarnation: uint64(home)<<16 | uint64(m.Hops)<<8 | 1, Epoch: 1}

@@ -33,8 +33,8 @@ import (
 // sweepBytes is the number of bytes that must be appended or settled to justify another sweep.
 const sweepBytes = 4 << 20
 
-// sweepRest throttles low-yield sweeps under memory pressure: the log waits this many times the duration of the last
-// sweep.
+// sweepRest throttles sweeps that would free little memory. Under memory pressure, the pause before such a sweep is sweepRest
+// times the duration of the previous sweep.
 const sweepRest = 8
 
 // stepParts sets the headroom for dead letters from in-memory queues: each hop may exceed the limit by limit/stepParts.
@@ -60,13 +60,13 @@ type Log struct {
 	index   uint64
 	kept    uint64    // bytes in batches, including entryBytes for each
 	moved   uint64    // bytes appended and bytes settled since the last sweep, as far as known
-	live    uint64    // messages in queues at the last sweep, and appended since
+	live    uint64    // messages queued at the last sweep, plus those appended since
 	settled uint64    // messages settled since the last sweep
 	rested  time.Time // earliest time for a low-yield sweep
 
 	proposing        sync.Mutex // keeps responses in proposal order; guards the fields below
 	waiting          []proposal // publishes waiting for memory, in order; each edge has only a few in flight
-	recheckScheduled bool       // a timer will check again whether they fit
+	recheckScheduled bool       // a timer is set to retry the waiting publishes
 }
 
 // proposal is a decoded batch and its completion callback.
@@ -128,8 +128,8 @@ func (l *Log) admit() {
 	l.scheduleRecheck()
 }
 
-// scheduleRecheck sets a timer to retry the waiting publishes, so that they can use freed memory that did not
-// justify a sweep yet. The caller holds proposing.
+// scheduleRecheck sets a timer to retry the waiting publishes, so that they can use reclaimable memory even if there was too
+// little to trigger a sweep. The caller holds proposing.
 func (l *Log) scheduleRecheck() {
 	l.mu.Lock()
 	settled, rested := l.settled, l.rested
@@ -189,7 +189,7 @@ func (p *proposal) hops() uint8 {
 	return m.Hops
 }
 
-// refuse makes the publish advance its session without storing any message.
+// refuse rewrites the publish so that it advances the client session but stores no messages.
 func (p *proposal) refuse() {
 	c := p.commands[0].(queue.Publish)
 	c.Refuse = true
@@ -263,7 +263,7 @@ func (l *Log) count(c queue.Command, a queue.Answer) {
 	}
 }
 
-// stored says whether a batch put messages into queues.
+// stored reports whether a batch enqueued any messages.
 func stored(commands []queue.Command, answers []queue.Answer) bool {
 	if len(commands) == 0 {
 		return false
@@ -302,11 +302,11 @@ func (l *Log) Encoded(ref queue.Ref) ([]byte, error) {
 	return nil, fmt.Errorf("transient queues: no entry %d", ref.Index)
 }
 
-// HasRoom reports whether a transaction may add a batch now. A transaction retries instead of waiting in line, so it
-// may exceed the limit by one step. Otherwise the waiting publishes could take all freed memory.
+// HasRoom reports whether a transaction may add a batch now. Transactions retry instead of queuing, so they get one step of
+// headroom above the limit. Otherwise the waiting publishes could take all freed memory.
 func (l *Log) HasRoom(bytes int) bool { return l.fits(1, bytes) }
 
-// Locked runs f while nothing is applied.
+// Locked calls f with the state locked, so that no batch is applied concurrently.
 func (l *Log) Locked(f func(*queue.State)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

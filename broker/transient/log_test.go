@@ -10,7 +10,7 @@ import (
 
 const q1, q2 queue.ID = 1, 2
 
-// writer publishes to a log and settles in it.
+// writer publishes and settles messages in a Log.
 type writer struct {
 	t   *testing.T
 	log *Log
@@ -175,7 +175,7 @@ func TestDroppedMessagesFreeMemory(t *testing.T) {
 			log := NewLog(1<<20, func([]queue.ID) {})
 			w := &writer{t: t, log: log}
 			w.control(queue.Configure{Queue: q1, Settings: c.settings})
-			for range 15 { // there is no room for more
+			for range 15 { // the most that fit in the log
 				w.publish([]queue.ID{q1}, bytes.Repeat([]byte("x"), 64<<10))
 			}
 			w.control(c.end)
@@ -190,7 +190,7 @@ func TestDeadLettersCanMoveWithinAFullLog(t *testing.T) {
 	w := &writer{t: t, log: log}
 	w.control(queue.Configure{Queue: q1, Settings: queue.Settings{Name: "q", DeadLetters: true}}, queue.Configure{Queue: q2})
 	body := bytes.Repeat([]byte("x"), 64<<10)
-	const n = 15 // and there is no room for a sixteenth
+	const n = 15 // the most that fit in the log
 	answered := 0
 	seqs := map[bool]uint64{}
 	publish := func(to queue.ID, text string, moves bool) {

@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	// fileBytesMax limits how much is spilled to one file, apart from its last entry.
+	// fileBytesMax limits the size of a spill file. The file's last entry may exceed the limit.
 	fileBytesMax = 16 << 20
 	// checkEvery is how often a failed spill is retried, and the pause between reclaiming passes.
 	checkEvery = time.Second
-	// reclaimRest is the pause after a file was examined, as a multiple of the time for which that
-	// locked the log. A large backlog therefore costs other queues at most 2% of their time.
+	// reclaimRest sets the pause after examining a file, as a multiple of how long the examination held the log's lock.
+	// Reclaiming a large backlog therefore blocks other queues at most 2% of the time.
 	reclaimRest = 50
 )
 
@@ -54,7 +54,7 @@ func NewSpiller(l *Log, cfg SpillConfig) *Spiller {
 	return l.spiller
 }
 
-// SpillStats describes where the messages of transient queues are.
+// SpillStats describes the memory and disk usage of transient queues.
 type SpillStats struct {
 	MemoryBytes, MemoryLimit, DiskBytes uint64
 	Stalled                             bool // messages should be spilled, but the disk is full or failing
@@ -67,9 +67,8 @@ func (s *Spiller) Stats() SpillStats {
 	return SpillStats{MemoryBytes: s.log.kept, MemoryLimit: s.log.limit, DiskBytes: s.store.Bytes(), Stalled: s.stalled.Load()}
 }
 
-// Run spills and reclaims until ctx ends, and then removes all files. It returns an error if a
-// spilled message cannot be read back. The node must then stop: the message can be neither
-// delivered nor skipped without notice.
+// Run spills messages and reclaims disk space until ctx is done, then removes all files. It returns an error if a spilled
+// message cannot be read back. The node must then stop, because it can neither deliver the message nor silently skip it.
 func (s *Spiller) Run(ctx context.Context) error {
 	defer func() {
 		if err := s.store.Clear(); err != nil {
@@ -194,7 +193,7 @@ func (s *Spiller) readEncoded(ref queue.Ref) ([]byte, error) {
 	return encoded, nil
 }
 
-// readFailed ends Run if err means that stored messages are lost, and reports whether it does.
+// readFailed reports whether err means that spilled messages are lost, and if so stops Run.
 func (s *Spiller) readFailed(err error) bool {
 	if _, ok := errors.AsType[*spill.ReadError](err); !ok || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
 		return false

@@ -328,7 +328,7 @@ func TestPendingDeadLettersAreSpilledAndKept(t *testing.T) {
 	})
 }
 
-// Whatever is published, settled or made to fail, every live message reads back unchanged.
+// After any sequence of publishes, settlements and injected faults, every live message reads back unchanged.
 func TestSpillingKeepsEveryLiveMessage(t *testing.T) {
 	type key struct {
 		q   queue.ID

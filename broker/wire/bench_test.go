@@ -18,7 +18,7 @@ func (l *loop) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// published is a message as clients publish it: method, header and body frame.
+// published returns the method, header and body frames that a client sends to publish a message.
 func published(t testing.TB, p Properties, body int) []byte {
 	b := AppendMethodFrame(nil, 1, &BasicPublish{Exchange: "amq.topic", RoutingKey: "orders.created.eu"})
 	return AppendContent(b, 1, 131072, ClassBasic, mustProperties(t, p), make([]byte, body))

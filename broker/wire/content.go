@@ -20,8 +20,8 @@ type ContentHeader struct {
 	View       PropertyView // a view of Properties
 }
 
-// ParseHeader decodes a header frame's payload. Its errors name no method: the
-// caller knows which one the content belongs to.
+// ParseHeader decodes a header frame's payload. Its errors have no method ID, because only the caller knows which method the
+// content belongs to.
 func ParseHeader(payload []byte) (ContentHeader, error) {
 	var h ContentHeader
 	err := h.Parse(payload)

@@ -27,7 +27,7 @@ var fullProperties = Properties{
 	ClusterID:       "cluster",
 }
 
-// only returns p reduced to the properties of flags.
+// only returns a copy of p with just the properties selected by flags.
 func only(p Properties, flags PropertyFlags) Properties {
 	out := Properties{Present: flags}
 	for flag := HasContentType; flag >= HasClusterID; flag >>= 1 {
@@ -65,7 +65,7 @@ func TestPropertiesInEveryCombination(t *testing.T) {
 		if headers, err := v.HeaderTable(); err != nil || !reflect.DeepEqual(headers, want.Headers) {
 			t.Fatalf("headers %v, %v; want %v", headers, err, want.Headers)
 		}
-		want.Present = 0 // values alone set the same flags
+		want.Present = 0 // nonzero values imply the same flags
 		if again := mustProperties(t, want); !bytes.Equal(again, raw) {
 			t.Fatalf("without flags: %x, want %x", again, raw)
 		}

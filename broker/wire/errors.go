@@ -38,8 +38,8 @@ func (e *Error) ReplyText() string {
 	return cutReplyText(validText(text))
 }
 
-// validText reads each byte that is not UTF-8 as Latin-1, as RabbitMQ does: an explanation can quote
-// an argument or a routing key, and clients decode reply texts as UTF-8.
+// validText converts invalid UTF-8 bytes from Latin-1, as RabbitMQ does. A reply text can quote an argument or a routing key
+// with arbitrary bytes, but clients decode the text as UTF-8.
 func validText(text string) string {
 	if utf8.ValidString(text) {
 		return text
@@ -64,8 +64,8 @@ func (e *Error) Close(channel uint16) (uint16, Method) {
 	return channel, &ChannelClose{ReplyCode: e.Code, ReplyText: e.ReplyText(), ClassID: e.ClassID, MethodID: e.MethodID}
 }
 
-// cutReplyText shortens as RabbitMQ does, to 252 bytes and three dots, but never
-// inside a character: clients decode reply texts as UTF-8.
+// cutReplyText truncates an overlong text to 252 bytes plus "...", as RabbitMQ does. It never splits a character, because
+// clients decode reply texts as UTF-8.
 func cutReplyText(text string) string {
 	if len(text) <= replyTextMax {
 		return text

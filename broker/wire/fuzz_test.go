@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// seedGolden adds the golden frames, or the payloads of those of one type.
+// seedGolden seeds the fuzz corpus with all golden frames, or with just the payloads of the given frame type.
 func seedGolden(f *testing.F, frameType uint8) {
 	for name, frames := range golden(f) {
 		if strings.HasSuffix(name, "-protocol-header") {
@@ -28,7 +28,7 @@ func seedGolden(f *testing.F, frameType uint8) {
 	}
 }
 
-// allocated is how many octets the process has allocated so far.
+// allocated returns the total number of bytes that the process has allocated.
 func allocated() uint64 {
 	sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
 	metrics.Read(sample)

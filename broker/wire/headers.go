@@ -2,9 +2,8 @@ package wire
 
 import "slices"
 
-// brokerHeaders are the headers that the broker adds to a message. One entry of each name does not
-// count against TableEntriesMax. So a full table has room for them, and a client can republish
-// any message that it has received.
+// brokerHeaders are the headers that the broker adds to messages. One entry per name is exempt from TableEntriesMax, so the
+// broker can add them to a full table and a client can republish any message it receives.
 var brokerHeaders = [...]string{
 	"x-death",
 	"x-first-death-exchange", "x-first-death-queue", "x-first-death-reason",
@@ -15,8 +14,8 @@ var brokerHeaders = [...]string{
 // How much memory a decoded table may take beyond four times its encoded size.
 const (
 	tableSlack = 62 << 10
-	// acceptedSlack covers any headers that fit in a frame of the default size. A message is accepted
-	// without decoding its headers, so they must not turn out to be too costly when it is routed or shown.
+	// acceptedSlack is enough to decode any headers that fit in a default-size frame. The broker accepts a message without
+	// decoding its headers, so decoding them later for routing or display must not hit the memory limit.
 	acceptedSlack = 8 << 20
 )
 
@@ -48,7 +47,7 @@ func (s *scan) headers(b []byte) error {
 	return checkHeaderCount(b)
 }
 
-// checkHeaderCount refuses well-formed entries that are too many for a header table.
+// checkHeaderCount rejects a header table with too many entries. The entries must be well formed.
 func checkHeaderCount(b []byte) error {
 	if all, ofBroker := countEntries(b); all-ofBroker > TableEntriesMax {
 		return errTableEntries
@@ -65,7 +64,7 @@ func parseHeaderEntries(b []byte, slack int) (Table, error) {
 	return s.build(b, slack)
 }
 
-// checkWrittenHeaders checks a header table of n entries that was just written, with its length.
+// checkWrittenHeaders validates a newly encoded, length-prefixed header table with n entries.
 func checkWrittenHeaders(table []byte, n int) error {
 	if n <= TableEntriesMax {
 		return nil

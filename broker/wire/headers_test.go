@@ -19,8 +19,8 @@ func rawHeaders(n int, names ...string) []byte {
 	return appendBytes(appendShort(nil, uint16(HasHeaders)), entries)
 }
 
-// checkAccepted checks what the broker relies on for properties that ViewProperties accepts: they can be
-// decoded, rewritten unchanged, and extended with all of the broker's headers.
+// checkAccepted checks that properties accepted by ViewProperties can be decoded, rewritten unchanged, and extended with all
+// brokerHeaders. The broker relies on this.
 func checkAccepted(t *testing.T, raw []byte) {
 	t.Helper()
 	pieces, err := SplitProperties(raw)

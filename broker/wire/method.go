@@ -9,7 +9,7 @@ import (
 // methodHeaderSize is the size of the class and method IDs.
 const methodHeaderSize = 4
 
-// Method is one of the specification's methods, always a pointer to its struct.
+// Method is an AMQP method. Every implementation is a pointer to a struct.
 type Method interface {
 	// ID returns the ids of class and method.
 	ID() (class, method uint16)
@@ -20,7 +20,7 @@ type Method interface {
 	append([]byte) []byte
 }
 
-// MethodKey is a method's class id and method id in one: class<<16 | method.
+// MethodKey packs a class ID and a method ID as class<<16 | method.
 type MethodKey uint32
 
 // IDs returns the ids of class and method.

@@ -175,7 +175,7 @@ func TestDecodeReusesItsStruct(t *testing.T) {
 func TestInterner(t *testing.T) {
 	in := new(Interner)
 	rng := rand.New(rand.NewPCG(2, 2))
-	for range 10_000 { // far more strings than slots: all must come back right
+	for range 10_000 { // far more strings than slots, to force collisions
 		b := bytes.Repeat([]byte{byte(rng.Uint32())}, rng.IntN(300))
 		want := string(b)
 		got := in.String(b)

@@ -67,7 +67,7 @@ func (p *Properties) Text(name string) (string, bool) {
 	return "", false
 }
 
-// shortString returns the string that belongs to flag, nil for the other properties.
+// shortString returns a pointer to the property selected by flag, or nil if that property is not a string.
 func (p *Properties) shortString(flag PropertyFlags) *string {
 	switch flag {
 	case HasContentType:
@@ -98,8 +98,8 @@ func (p *Properties) shortString(flag PropertyFlags) *string {
 // It refuses headers that take far more memory than their encoding.
 func ParseProperties(raw []byte) (Properties, error) { return parseProperties(raw, tableSlack) }
 
-// ParseAcceptedProperties is ParseProperties for a message that the broker has accepted, and so has to
-// route and show. It allows the headers several MiB of memory.
+// ParseAcceptedProperties is like ParseProperties, but lets the headers use several MiB of memory. It is for messages that
+// the broker has already accepted and must be able to route and display.
 func ParseAcceptedProperties(raw []byte) (Properties, error) {
 	return parseProperties(raw, acceptedSlack)
 }
@@ -138,7 +138,7 @@ func parseProperties(raw []byte, slack int) (Properties, error) {
 	return p, nil
 }
 
-// flags returns Present and the flags of values that are not zero.
+// flags returns Present combined with the flags of all nonzero properties.
 func (p *Properties) flags() PropertyFlags {
 	flags := p.Present & allProperties
 	for flag := HasContentType; flag >= HasClusterID; flag >>= 1 {

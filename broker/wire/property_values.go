@@ -5,9 +5,9 @@ import (
 	"iter"
 )
 
-// PropertyValues iterates over the properties that are present, and yields each encoded value, borrowed from raw. A
-// string comes without its length, and the headers come with theirs, as Entries expects. Unlike ViewProperties, it does
-// not look into the headers. It stops at a property that is truncated.
+// PropertyValues yields the encoded value of each property present in raw. The values alias raw. Strings have no length
+// prefix, but the header table keeps its prefix, as Entries expects. Unlike ViewProperties, PropertyValues does not validate
+// the headers. It stops at a truncated property.
 func PropertyValues(raw []byte) iter.Seq2[PropertyFlags, []byte] {
 	return func(yield func(PropertyFlags, []byte) bool) {
 		if len(raw) < 2 {

@@ -11,7 +11,7 @@ type PropertyView struct {
 	Present      PropertyFlags
 	DeliveryMode uint8
 	Priority     uint8
-	Headers      []byte // the table with its length; nil when there is none
+	Headers      []byte // length-prefixed table; nil if absent
 	ReplyTo      []byte
 	Expiration   []byte
 	Timestamp    int64 // seconds since 1970

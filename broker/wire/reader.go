@@ -39,7 +39,7 @@ func (r *Reader) SetPayloadMax(payloadMax uint32) { r.payloadMax = payloadMax }
 // Buffered returns the number of bytes that have been read but not consumed.
 func (r *Reader) Buffered() int { return r.end - r.start }
 
-// Unread returns the bytes that Buffered counts. They are valid until the next read.
+// Unread returns the buffered, unconsumed bytes. They are valid until the next read.
 func (r *Reader) Unread() []byte { return r.buf[r.start:r.end] }
 
 // ReadGreeting reads the eight octets that open a connection.

@@ -85,7 +85,7 @@ func TestReaderReads(t *testing.T) {
 func TestPeekDoesNotConsumeTheFrame(t *testing.T) {
 	in := AppendMethodFrame(nil, 7, &TxCommit{})
 	in = AppendFrame(in, FrameBody, 2, []byte("body"))
-	in = AppendFrame(in, FrameMethod, 3, []byte{0, 10}) // too short for its ids
+	in = AppendFrame(in, FrameMethod, 3, []byte{0, 10}) // too short to hold the class and method IDs
 	r := NewReader(iotest.OneByteReader(bytes.NewReader(in)), 4096)
 	for _, want := range []struct {
 		channel uint16

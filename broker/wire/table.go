@@ -85,7 +85,7 @@ func LookupTable(b []byte, key string) (any, bool) {
 	return nil, false
 }
 
-// parseValue decodes one value of a table whose entries have the given size.
+// parseValue decodes one table value. The argument whole is the encoded size of all the table's entries.
 func parseValue(b []byte, whole int) (any, bool) {
 	s := scan{counting: true}
 	if _, err := s.value(b, 1); err != nil || s.checkCost(whole, acceptedSlack) != nil {
@@ -163,7 +163,7 @@ func (p *builder) value() any {
 		return p.array(size)
 	case 'x':
 		return []byte(p.take(size))
-	default: // S: scan lets no other type pass
+	default: // type S; scan has rejected unknown types
 		return p.take(size)
 	}
 }

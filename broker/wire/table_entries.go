@@ -2,9 +2,8 @@ package wire
 
 import "iter"
 
-// Entries iterates over an encoded table (with its length) that has been checked,
-// as the headers of a PropertyView are. It yields each key and its encoded value,
-// type included, both borrowed from table.
+// Entries iterates over a validated, length-prefixed table, such as PropertyView.Headers. It yields each key and its encoded
+// value, including the type tag. Both slices alias table.
 func Entries(table []byte) iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, value []byte) bool) {
 		b, _ := longContent(table) // empty if there is no table

@@ -48,7 +48,7 @@ func fixedSize(kind byte) int {
 	return 0
 }
 
-// table checks the entries of a table: keys and values to the end of b.
+// table validates b as a sequence of table entries.
 func (s *scan) table(b []byte, depth int) error {
 	_, err := s.entries(b, depth, TableEntriesMax)
 	return err
@@ -79,7 +79,7 @@ func (s *scan) entries(b []byte, depth, limit int) (n int, err error) {
 	return n, nil
 }
 
-// array checks the values of an array to the end of b.
+// array validates b as a sequence of array values.
 func (s *scan) array(b []byte, depth int) error {
 	if depth > TableDepthMax {
 		return errTableDepth
@@ -101,7 +101,7 @@ func (s *scan) array(b []byte, depth int) error {
 	return nil
 }
 
-// value checks the value that b begins with and returns its size, type and length included.
+// value validates the first value in b and returns its size, including the type tag and length prefix.
 func (s *scan) value(b []byte, depth int) (int, error) {
 	if len(b) == 0 {
 		return 0, errShort

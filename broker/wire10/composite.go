@@ -11,7 +11,7 @@ type composite struct {
 	b          []byte
 	mark       int
 	count      int
-	keptCount  int // the count at the last field that is not null
+	keptCount  int // number of fields through the last non-null field
 	keptLength int // len(b) at that field
 }
 
@@ -31,7 +31,7 @@ func (w *composite) put(b []byte) {
 	w.b = b
 }
 
-// has writes a null unless the field is present, in which case the caller writes it.
+// has returns present. It writes a null for an absent field; the caller writes a present field.
 func (w *composite) has(present bool) bool {
 	if !present {
 		w.put(AppendNull(w.b))
@@ -95,7 +95,7 @@ type fields struct {
 	position
 }
 
-// position is the place in the composite that is being read.
+// position is the read position within a composite.
 type position struct {
 	items Iter
 	code  uint64

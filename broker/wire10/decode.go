@@ -29,7 +29,7 @@ func (c *copier) fail(condition Symbol, format string, args ...any) {
 	}
 }
 
-// reserve takes count elements from the budget. It returns 0 if they do not fit.
+// reserve deducts count from the element budget. It returns 0 if the budget is too small.
 func (c *copier) reserve(count uint32) uint32 {
 	if count > c.budget {
 		c.fail(DecodeError, "a value has too many elements: %d, with room for %d", count, c.budget)

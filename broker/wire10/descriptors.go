@@ -87,7 +87,7 @@ var descriptorCodes = map[string]uint64{
 	"amqp:footer:map":                 CodeFooter,
 }
 
-// Name returns the standard's name of the type with a numeric descriptor, such as "attach".
+// Name returns the AMQP 1.0 type name for a numeric descriptor, such as "attach".
 func Name(code uint64) string {
 	for symbol, c := range descriptorCodes {
 		if c == code {
@@ -100,8 +100,8 @@ func Name(code uint64) string {
 	return fmt.Sprintf("descriptor 0x%x", code)
 }
 
-// described returns the numeric descriptor of r, whichever form was sent, and its
-// value. The code is codeUnknown for an unknown symbol or a value without a descriptor.
+// described returns r's descriptor code and value, converting a symbolic descriptor to its code. The code is codeUnknown if
+// the symbol is unknown or r has no descriptor.
 func described(r Raw) (code uint64, value Raw) {
 	descriptor, value, _ := r.Described()
 	switch descriptor.Type() {

@@ -88,7 +88,7 @@ func (r *Reader) Next() (Frame, error) {
 	if err != nil {
 		return Frame{}, err
 	}
-	// The buffer grows as bytes arrive, so a header alone cannot claim much memory.
+	// Grow the buffer as bytes arrive, so that a header alone cannot force a large allocation.
 	for have := len(r.buf); have < size; have = len(r.buf) {
 		want := min(size, max(cap(r.buf), 4*have))
 		r.buf = slices.Grow(r.buf, want-have)[:want]
@@ -112,8 +112,8 @@ func EndFrame(dst []byte, mark int) []byte {
 	return dst
 }
 
-// AppendFrame appends a frame of the type that p needs, or a heartbeat if p is nil.
-// p escapes to the heap; BeginFrame and EndFrame avoid that.
+// AppendFrame appends an AMQP or SASL frame for p, or a heartbeat if p is nil. It makes p escape to the heap; use BeginFrame
+// and EndFrame to avoid the allocation.
 func AppendFrame(dst []byte, channel uint16, p Performative, payload ...[]byte) []byte {
 	typ := FrameAMQP
 	if p != nil && p.Code() >= CodeSASLMechanisms {

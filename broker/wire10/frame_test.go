@@ -200,7 +200,7 @@ func FuzzFrame(f *testing.F) {
 		if read, err := NewReader(bytes.NewReader(b), 4096).Next(); (err == nil) != (n > 0) || !bytes.Equal(read.Body, frame.Body) {
 			t.Fatalf("ParseFrame returns %d bytes, and Reader %v", n, err)
 		}
-		p, _, err := Decode(b[min(len(b), FrameHeaderSize):]) // whatever the header says, so that mutations reach the decoder
+		p, _, err := Decode(b[min(len(b), FrameHeaderSize):]) // ignore the frame header, so that mutations reach the decoder
 		if err != nil {
 			return
 		}

@@ -106,7 +106,7 @@ func checkKeys(code uint64, m Raw) error {
 	return nil
 }
 
-// SectionValue returns the value of the first section in section, or nil if there is none.
+// SectionValue returns the value of the first encoded section in its argument, or nil if there is none.
 func SectionValue(section []byte) Raw {
 	_, value, _ := Raw(section).Described()
 	return value

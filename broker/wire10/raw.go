@@ -17,8 +17,8 @@ func Split(b []byte) (v Raw, rest []byte, err error) {
 	return b[:n:n], rest, nil
 }
 
-// content takes the bytes that follow a format code, and returns the value's
-// content, without its size, and the bytes after it.
+// content parses b, the bytes after a format code. It returns the value's content without the size prefix, and the remaining
+// bytes.
 func content(code byte, b []byte) (body, rest []byte, ok bool) {
 	var n uint64
 	switch code >> 4 {
@@ -57,7 +57,7 @@ func counted(code byte, body []byte) (count uint32, items []byte, ok bool) {
 	return 0, nil, false
 }
 
-// cut is Split without looking inside lists, maps and arrays.
+// cut is like Split, but does not validate the contents of lists, maps and arrays.
 func cut(b []byte) (v Raw, rest []byte, ok bool) {
 	rest = b
 	for pending := 1; pending > 0; {
@@ -287,8 +287,8 @@ func (r Raw) Lookup(key string) (Raw, bool) {
 	}
 }
 
-// Iter iterates over a list in place. It stops early at malformed bytes, which a
-// value from Split or ScanMessage does not have.
+// Iter iterates over a list in place. It stops early at malformed bytes. Values returned by Split or ScanMessage are always
+// well formed.
 type Iter struct {
 	rest []byte
 	left int

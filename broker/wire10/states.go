@@ -1,6 +1,6 @@
 package wire10
 
-// The names of the outcomes, as a source lists them.
+// Outcome names, as used in the outcomes field of a source.
 const (
 	OutcomeAccepted Symbol = "amqp:accepted:list"
 	OutcomeRejected Symbol = "amqp:rejected:list"

@@ -120,7 +120,7 @@ func (f *fields) target() (*Target, *Coordinator) {
 	return t, nil
 }
 
-// terminus writes the fields with which both a source and a target begin.
+// terminus writes the leading fields that sources and targets share.
 func (w *composite) terminus(t *Target) {
 	w.optionalString(t.Address)
 	w.nonzeroUint(t.Durable)

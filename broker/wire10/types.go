@@ -5,9 +5,8 @@ import "fmt"
 const (
 	// MaxDepth is how deeply lists, maps, arrays and described values may nest.
 	MaxDepth = 64
-	// MaxElements is how many values one decoding call may allocate. A call also
-	// allocates at most 256 more values than its input has bytes, because an array
-	// of zero-width elements can claim any count. Reading in place has no such limit.
+	// MaxElements is the maximum number of values that one decoding call may allocate. The number is also capped at
+	// len(input)+256, because an array of zero-width elements can declare any count. Reading in place has no limit.
 	MaxElements = 65536
 )
 
@@ -211,5 +210,5 @@ const (
 	fcArray8     = 0xe0
 	fcArray32    = 0xf0
 
-	fcWide = 0x10 // turns the code with a one-byte size into the code with a four-byte size
+	fcWide = 0x10 // converts a format code from its 1-byte-size form to its 4-byte-size form
 )

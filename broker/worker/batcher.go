@@ -8,11 +8,11 @@ import (
 	"github.com/warrenmq/warren/broker/workerstate"
 )
 
-// maxBatch is the number of commands in one log entry. With the largest checkpoints, it is about 0.5 MiB.
+// maxBatch limits the commands per log entry. With maximum-size checkpoints, a full entry is about 0.5 MiB.
 const maxBatch = 512
 
-// batcher sends the commands of all workers on a node, with one batch in flight, so that they share commits.
-// Its queue is bounded by the number of workers, because each waits for the result of its command.
+// batcher groups the commands of a node's workers into shared commits, with one batch in flight at a time. Its queue is
+// bounded by the number of workers, because each worker waits for its command's result.
 type batcher struct {
 	store Store
 	wake  chan struct{}

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/workerstate"
 )
 
-// defined is a worker that the definitions call for. It is not modified.
+// defined is an immutable description of a worker that should exist according to the definitions.
 type defined struct {
 	Spec
 	topology.Link
@@ -27,15 +27,14 @@ type catalog struct {
 	definitions Definitions
 	providers   map[Kind]Provider
 	outdated    atomic.Bool
-	inUse       atomic.Bool // there was a shovel or upstream at the last change of parameters
+	inUse       atomic.Bool // a shovel or upstream existed after the last parameter change
 
 	mu      sync.Mutex
 	workers map[Key]*defined // replaced, never modified
 	wanted  []workerstate.Wanted
 }
 
-// changed takes note of changed definitions, and reports whether they can affect a worker.
-// Calls must not overlap.
+// changed records changes to the definitions and reports whether they can affect a worker. Calls must not overlap.
 func (c *catalog) changed(changes []topology.Change) (relevant bool) {
 	var parameters bool
 	for _, change := range changes {

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/events"
 )
 
-// The keys, fields and state names of the events are RabbitMQ's. Only the state "paused" and the field "leftovers" are new.
+// Event keys, fields and state names match RabbitMQ's. Warren adds the "paused" state and the "leftovers" field.
 
 func publishStatus(p events.Publisher, spec *Spec, state State, reason string) {
 	if !p.Wanted() {

@@ -23,7 +23,7 @@ var (
 	key   = Key{Kind: Shovel, VHost: "/", Name: "s"}
 )
 
-// fixture is the meta group, the provider and the event publisher of one supervisor.
+// fixture fakes the meta group, the provider and the event publisher for one supervisor.
 type fixture struct {
 	t          *testing.T
 	supervisor *Supervisor
@@ -42,11 +42,11 @@ type fixture struct {
 	mu          sync.Mutex
 	definitions *topology.Topology
 	state       *workerstate.State
-	history     []string // "start", the causes of stops, and what tests add
+	history     []string // "start" events, stop causes, and entries added by tests
 	events      []string
 }
 
-// withSupervisor runs a test in virtual time. Unless it sets f.run, workers run until they are stopped.
+// withSupervisor runs a test in virtual time. Workers run until stopped, unless the test sets f.run.
 func withSupervisor(t *testing.T, test func(t *testing.T, f *fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fixture{t: t, definitions: topology.New(), state: workerstate.New(), delay: time.Second}
@@ -129,7 +129,7 @@ func (s fakeStore) Read(read func(*workerstate.State)) {
 }
 
 func (s fakeStore) Apply(_ context.Context, batch []workerstate.Command) ([]bool, error) {
-	time.Sleep(time.Millisecond) // the commit
+	time.Sleep(time.Millisecond) // simulate commit latency
 	s.batches.Add(1)
 	s.mu.Lock()
 	result := s.state.Apply(s.definitions, batch)
@@ -166,7 +166,7 @@ func pause(paused bool) topology.PauseLink {
 	return topology.PauseLink{VHost: "/", Component: topology.ShovelComponent, Name: key.Name, Paused: paused}
 }
 
-// assignTo does the leader's work with one eligible process. It releases only the other process's assignments.
+// assignTo simulates the meta leader, with p as the only eligible process. It releases only the other process's assignments.
 func (f *fixture) assignTo(p workerstate.Process) {
 	f.t.Helper()
 	wanted := f.wanted()

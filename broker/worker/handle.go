@@ -32,7 +32,7 @@ func NewTestHandle(checkpoint []byte) *Handle {
 // Logger returns a logger that names the worker. The supervisor logs starts, failures and stops.
 func (h *Handle) Logger() *slog.Logger { return h.logger }
 
-// Running reports that the worker is connected and working.
+// Running tells the supervisor that the worker is connected and working.
 func (h *Handle) Running() {
 	h.mu.Lock()
 	first := !h.started
@@ -43,7 +43,7 @@ func (h *Handle) Running() {
 	}
 }
 
-// CleanedUp reports that a deleted worker has removed its Spec.Leftovers, or that they are still needed.
+// CleanedUp tells the supervisor that a deleted worker has removed its Spec.Leftovers, or that they are still needed.
 func (h *Handle) CleanedUp() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -56,7 +56,7 @@ func (h *Handle) hasCleanedUp() bool {
 	return h.cleanedUp
 }
 
-// State returns Running once that has been reported, and Starting before.
+// State returns Starting until h.Running is called, and Running afterward.
 func (h *Handle) State() State {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -66,8 +66,8 @@ func (h *Handle) State() State {
 	return Starting
 }
 
-// Observe sets the source of the attempt's statistics. stats is called from any goroutine, also after the attempt
-// has ended, and must not block.
+// Observe registers the function that supplies the attempt's statistics. The function must not block. It may be called from
+// any goroutine, even after the attempt has ended.
 func (h *Handle) Observe(stats func() Stats) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

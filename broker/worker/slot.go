@@ -19,7 +19,7 @@ import (
 const (
 	// maxBackoff is the longest delay between attempts, unless the worker's ReconnectDelay is longer.
 	maxBackoff = time.Minute
-	// stableAfter is how long an attempt must have been running for its failure to count as the first one.
+	// stableAfter is how long an attempt must run before the retry backoff is reset.
 	stableAfter = 10 * time.Second
 	// finishRetry is the delay between attempts to delete the parameter of a finished worker.
 	finishRetry = time.Second
@@ -84,8 +84,8 @@ func (sl *slot) start() {
 	})
 }
 
-// supervise makes attempts until ctx ends. During a retry the state stays Failed, so that the reason remains visible
-// for as long as the worker is down.
+// supervise runs the worker, retrying after failures, until ctx is done. The state stays Failed during a retry, so that the
+// reason remains visible while the worker is down.
 func (sl *slot) supervise(ctx context.Context, r *run) {
 	for delay := r.ReconnectDelay; ctx.Err() == nil; delay = max(r.ReconnectDelay, min(2*delay, maxBackoff)) {
 		ranFor, err := sl.try(ctx, r)
@@ -103,7 +103,7 @@ func (sl *slot) supervise(ctx context.Context, r *run) {
 		if ranFor >= stableAfter {
 			delay = r.ReconnectDelay
 		}
-		wait.Sleep(ctx, delay+rand.N(delay/4+1)) // links that failed together do not reconnect together
+		wait.Sleep(ctx, delay+rand.N(delay/4+1)) // jitter, so that links do not all reconnect at once
 	}
 	<-ctx.Done()
 }
@@ -143,10 +143,10 @@ func (sl *slot) try(ctx context.Context, r *run) (ranFor time.Duration, err erro
 // call runs the provider. A panic fails the worker instead of the node.
 func (sl *slot) call(ctx context.Context, r *run, h *Handle) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // ends the goroutines that a panic has left behind
+	defer cancel() // stops any goroutines left behind by a panic
 	defer func() {
 		if v := recover(); v != nil {
-			// The value is omitted because it could contain a URI.
+			// The panic value is not logged, because it could contain a URI.
 			sl.logger.Error("shovel or federation link panicked", "type", fmt.Sprintf("%T", v), "stack", string(debug.Stack()))
 			err = errors.New("internal error; see the node's log")
 		}
@@ -161,7 +161,7 @@ func (sl *slot) call(ctx context.Context, r *run, h *Handle) (err error) {
 func (sl *slot) finish(ctx context.Context, r *run) {
 	c := workerstate.Command{Action: workerstate.Finish, Key: r.Key, Assignment: r.assignment, Revision: r.Revision, Parameter: r.Parameter}
 	for {
-		// A stop must not keep this from being sent: the next run could repeat the job. The store has a timeout.
+		// Ignore cancellation: without this command, the next run could repeat the job. The store has its own timeout.
 		accepted, err := sl.s.cfg.Store.Apply(context.WithoutCancel(ctx), []workerstate.Command{c})
 		if err == nil {
 			if accepted[0] {
@@ -234,7 +234,7 @@ func (sl *slot) report() Report {
 	sl.mu.Lock()
 	attempt, earlier := sl.attempt, sl.forwarded
 	r := Report{Key: sl.defined.Key, Generation: sl.assignment.Generation, State: sl.state, Reason: sl.reason, Since: sl.since, Failures: sl.failures}
-	sl.mu.Unlock() // the provider may hold its own lock both in Stats and when it calls Running
+	sl.mu.Unlock() // avoid deadlock: the provider may lock in Stats and hold that lock when calling Running
 	if attempt != nil {
 		r.Stats = attempt.Stats()
 	}

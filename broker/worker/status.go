@@ -21,10 +21,10 @@ const (
 
 // Stats are a worker's counters.
 type Stats struct {
-	Forwarded uint64         // messages in one attempt; in a Report or Status, in all attempts on the current node
+	Forwarded uint64         // messages in this attempt; a Report or Status sums all attempts on the current node
 	Pending   uint64         // received and not yet settled
 	Blocked   string         // "", "flow" or "blocked"
-	Failure   string         // if set, the worker is shown as Failed with this reason, while it reconnects within one attempt
+	Failure   string         // set while reconnecting within an attempt; the worker is shown as Failed with this reason
 	Details   map[string]any // other changing fields of the status; they are sent between nodes as JSON
 }
 
@@ -139,7 +139,7 @@ func (s *Supervisor) status(d *defined, r *workerstate.Record, reports map[uint6
 		status.Reason = reasonHandover
 	case !reported:
 		status.Reason = reasonNoReport
-	case report.State != Paused: // otherwise its node has not seen the resume yet
+	case report.State != Paused: // a Paused report is stale: its node has not seen the resume yet
 		status.State, status.Reason = report.State, report.Reason
 	}
 	return status

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// leaseCheck is the interval between lease checks on a node with running workers. leaseRetry replaces it while the
-	// node has no lease. A node without runnable workers has no timer.
+	// leaseCheck is the interval between lease checks on a node with running workers. While the node has no lease, the
+	// interval is leaseRetry. A node without runnable workers has no timer.
 	leaseCheck = 500 * time.Millisecond
 	leaseRetry = 50 * time.Millisecond
 	// While definitions keep changing, reconciling takes at most 1/reconcileShare of the time.
@@ -54,7 +54,7 @@ type Supervisor struct {
 	releasing map[workerstate.Assignment]bool // a Release is in flight
 }
 
-// New returns a supervisor that follows the definitions. It starts no worker before Run.
+// New returns a supervisor that watches the definitions. No worker starts until Run is called.
 func New(cfg Config) *Supervisor {
 	s := &Supervisor{
 		cfg:       cfg,
@@ -96,8 +96,8 @@ func (s *Supervisor) Run(ctx context.Context) error {
 	return nil
 }
 
-// awaitChange returns when there is something to reconcile. If the node has workers to run, that includes losing
-// and regaining the lease.
+// awaitChange blocks until there is a change to reconcile. If the node has workers to run, losing or regaining the lease
+// counts as a change.
 func (s *Supervisor) awaitChange(ctx context.Context, active bool) {
 	for owned := s.owns(); ; {
 		var check <-chan time.Time
@@ -216,7 +216,7 @@ func sameDefinition(a, b *defined) bool {
 	return a == b || (a.Parameter == b.Parameter && a.ReconnectDelay == b.ReconnectDelay && reflect.DeepEqual(a.Definition, b.Definition))
 }
 
-// start runs a worker that is assigned to this process, or records why it does not. The caller holds mu.
+// start starts a worker assigned to this process, or records why the worker cannot run. The caller holds mu.
 func (s *Supervisor) start(r *workerstate.Record, d *defined, owned bool) {
 	slot := s.slots[r.Key]
 	if slot == nil {
@@ -241,7 +241,7 @@ func (s *Supervisor) start(r *workerstate.Record, d *defined, owned bool) {
 	}
 }
 
-// release reports the earlier assignments of this process that have stopped. The caller holds mu.
+// release sends a Release for each of this process's earlier assignments that has stopped. The caller holds mu.
 func (s *Supervisor) release(r *workerstate.Record) {
 	for _, a := range r.Stopping {
 		slot := s.slots[r.Key]
@@ -254,7 +254,7 @@ func (s *Supervisor) release(r *workerstate.Record) {
 			delete(s.releasing, a)
 			s.mu.Unlock()
 			if err != nil && !errors.Is(err, ErrFenced) {
-				time.AfterFunc(leaseCheck, func() { wait.Signal(s.wake) }) // reconcile sends it again
+				time.AfterFunc(leaseCheck, func() { wait.Signal(s.wake) }) // reconcile retries the Release
 			}
 		})
 	}
@@ -297,7 +297,7 @@ var (
 	ErrNotRunnable = errors.New("a paused shovel or federation link cannot be restarted; resume it instead")
 )
 
-// Restart restarts a worker on whichever node runs it. That also ends its backoff.
+// Restart restarts a worker on whichever node runs it, without waiting for any retry backoff.
 func (s *Supervisor) Restart(ctx context.Context, key Key) error {
 	workers, _ := s.catalog.current()
 	switch d := workers[key]; {

@@ -53,9 +53,9 @@ var ErrFinished = errors.New("finished")
 
 // Provider defines and runs the workers of one kind.
 type Provider interface {
-	// Specs lists the defined workers, including paused and malformed ones. It is called on every node, under the
-	// read lock of the definitions, so it must be quick and depend on nothing else. It is not called for changes of
-	// bindings, below level 3, or while there is no shovel or federation upstream.
+	// Specs lists the defined workers, including paused and malformed ones. It is called on every node with the definitions
+	// read-locked, so it must be fast and depend only on t. It is not called when only bindings change, when the cluster is
+	// below level 3, or when there is no shovel or federation upstream.
 	Specs(t *topology.Topology) []Spec
 	// Run makes one attempt to run a worker, until ctx ends or something fails. Its error is shown to operators and
 	// must contain no secrets. After ctx ends, Run must return within 20 s, or 2 s for ErrFenced and ErrShutdown.
@@ -68,9 +68,9 @@ type Spec struct {
 	// Parameter is the name of the shovel or federation upstream in Key.VHost. Pausing it pauses the worker.
 	// Changing it restarts the worker and resets the checkpoint.
 	Parameter string
-	// Definition holds the provider's settings. The worker restarts when it changes, by reflect.DeepEqual.
+	// Definition holds the provider's settings. Any change, detected by reflect.DeepEqual, restarts the worker.
 	Definition any
-	// Info holds the fields of the status and of events that follow from the definition. It contains no secrets.
+	// Info holds the status and event fields that are derived from the definition. It contains no secrets.
 	Info map[string]any
 	// ReconnectDelay is the first delay after a failure. With 0, the worker stays down until it is restarted or changed.
 	ReconnectDelay time.Duration
@@ -80,8 +80,8 @@ type Spec struct {
 	KeepCheckpointPrefix string
 	// Sticky is for a worker that can miss messages when it stops. It is not moved merely to balance the nodes.
 	Sticky bool
-	// Leftovers names what remains on another broker if the worker is deleted and does not call Handle.CleanedUp,
-	// for example because it was paused. The supervisor then warns with this text. It contains no secrets.
+	// Leftovers describes the worker's resources on another broker. It contains no secrets. The supervisor includes it in a
+	// warning if the worker is deleted without calling Handle.CleanedUp, for example while paused.
 	Leftovers string
 	// Err is set if the definition is malformed. The worker is not run, and is shown as Failed.
 	Err error

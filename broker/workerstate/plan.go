@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Wanted is a worker that the definitions call for.
+// Wanted describes a worker that should exist according to the definitions.
 type Wanted struct {
 	Key            Key
 	Revision       uint64
@@ -13,7 +13,7 @@ type Wanted struct {
 	Sticky         bool // not moved merely to balance the nodes
 	Runnable       bool // neither paused nor malformed, so its owner keeps renewing its lease
 
-	KeepCheckpointPrefix string // unless empty: like KeepCheckpoint, for a checkpoint that begins with it
+	KeepCheckpointPrefix string // if set, like KeepCheckpoint, but only for checkpoints with this prefix
 }
 
 func (w *Wanted) keeps(checkpoint []byte) bool {
@@ -26,7 +26,7 @@ type Cluster struct {
 	Eligible []Process
 	// Keeps reports whether a process may keep the workers that it has.
 	Keeps func(Process) bool
-	// Stopped reports whether an earlier assignment is certain to have stopped, although it has not said so.
+	// Stopped reports whether an earlier assignment has certainly stopped, even though it was not released.
 	Stopped func(Assignment) bool
 	// Balance allows moving workers until the nodes' counts of each kind differ by at most one.
 	Balance bool

@@ -19,8 +19,8 @@ import (
 // MaxCheckpointBytes is the size limit of a checkpoint.
 const MaxCheckpointBytes = 1 << 10
 
-// FenceAfter is how long a process may run its workers without holding the metadata lease. The meta group's leader
-// relies on it, so all nodes must agree on it.
+// FenceAfter is how long a process may run its workers without holding the metadata lease. The meta group's leader relies on
+// this value, so it must be the same on all nodes.
 const FenceAfter = 5 * time.Second
 
 // Kind is the type of a worker.
@@ -66,7 +66,7 @@ type Assignment struct {
 // Record is the state of one worker. Its slices are replaced, never modified, so readers may keep them.
 type Record struct {
 	Key        Key
-	Owner      Assignment   // without a process if no node can run the worker
+	Owner      Assignment   // has a zero Process if no node can run the worker
 	Stopping   []Assignment // earlier owners that may still be running the worker
 	Revision   uint64       // the parameter revision that the owner must run (topology.Link)
 	Removed    bool         // the worker is no longer defined; the record is deleted when Stopping is empty
@@ -111,12 +111,12 @@ type Action uint8
 
 // The values are stored and must not change.
 const (
-	// Assign gives a worker to Process. It is refused unless Generation is the owner's, or 0 for a new worker.
-	// A higher Revision resets the checkpoint, unless KeepCheckpoint is set.
+	// Assign assigns a worker to Process. Generation must match the current owner's, or be 0 for a new worker. A higher
+	// Revision resets the checkpoint, unless KeepCheckpoint is set.
 	Assign Action = iota + 1
 	// Remove deletes a worker and its checkpoint. It is refused unless Generation is the owner's.
 	Remove
-	// Restart gives a worker to its owner again, with a new generation.
+	// Restart reassigns a worker to its current owner, with a new generation.
 	Restart
 	// Release states that an earlier assignment is no longer running.
 	Release
@@ -227,7 +227,7 @@ func (s *State) update(r *Record, c *Command) bool {
 	return true
 }
 
-// finish returns no changes if it refuses the command.
+// finish applies a Finish command. It returns no changes if the command is rejected.
 func finish(definitions *topology.Topology, r *Record, c *Command) []topology.Change {
 	component := c.Key.Kind.Component()
 	if link, ok := definitions.Link(c.Key.VHost, component, c.Parameter); !ok || link.Revision != c.Revision || !r.heldBy(c.Assignment) {

@@ -127,7 +127,7 @@ func TestPlanSpreadsMovesAndRemovesWorkers(t *testing.T) {
 	}
 }
 
-// randomCommand usually names an assignment that exists.
+// randomCommand returns a random command, usually for an existing assignment.
 func randomCommand(rng *rand.Rand, s *State) Command {
 	key := Key{Shovel, "/", fmt.Sprint(rng.IntN(3))}
 	r := s.records[key]

@@ -22,8 +22,8 @@ func (a *Alarms) Blocked(to []queue.ID) (reason string, changed <-chan struct{},
 	return why.Reason(), s.changed, true
 }
 
-// blocks returns the alarms that block a queue: those of its leader, which holds the messages in memory, and
-// those of its replicas, which store them, if a majority of them have an alarm.
+// blocks returns the alarms that block publishes to a queue. The leader's alarms always count, because it holds the messages
+// in memory. The replicas' alarms count only if a majority of replicas have an alarm.
 func (s *alarmedNodes) blocks(leader string, replicas []string) Kind {
 	why := s.nodes[leader]
 	lacking, kinds := 0, None

@@ -7,7 +7,7 @@ func TestDiskTotalIsThatOfTheFullestDisk(t *testing.T) {
 	if free, err := m.DiskFree(); err != nil || diskTotal(m) <= free {
 		t.Errorf("%d bytes free of %d, %v", free, diskTotal(m), err)
 	}
-	for _, other := range []string{"/proc", "/nowhere"} { // has no blocks; cannot be measured
+	for _, other := range []string{"/proc", "/nowhere"} { // /proc has no blocks, and /nowhere cannot be measured
 		if total := NewMachine(t.TempDir(), other).DiskTotal(); total != 0 {
 			t.Errorf("with %s: total %d, want 0", other, total)
 		}

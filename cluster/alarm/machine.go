@@ -26,7 +26,7 @@ type Machine struct {
 	measured time.Time
 }
 
-// totalEvery is how often the memory limits are reread, which takes about a dozen files.
+// totalEvery is how often the memory limits are refreshed. Each refresh reads about a dozen files.
 const totalEvery = 10 * time.Second
 
 // NewMachine returns a Machine for this process and the file systems of the given directories.
@@ -119,8 +119,8 @@ func (m *Machine) machineMemory() (uint64, error) {
 	return 0, errNoTotal
 }
 
-// cgroupLimit returns the lowest memory limit of the process's cgroups (v1 and v2). In a container, the path
-// may be the host's while the visible files are the container's own. The limit of the root then applies.
+// cgroupLimit returns the lowest memory limit of the process's cgroups (v1 and v2). In a container, the cgroup path may refer
+// to the host's hierarchy although only the container's is mounted. The root cgroup's limit then applies.
 func (m *Machine) cgroupLimit() uint64 {
 	limit := uint64(math.MaxUint64)
 	groups, err := fs.ReadFile(m.Root, "proc/self/cgroup")

@@ -17,11 +17,11 @@ import (
 const (
 	// measureEvery is how often a node measures its memory and disk.
 	measureEvery = time.Second
-	// fastestFill is the assumed maximum rate, in bytes per second, at which publishers add to a node's memory. A
-	// node with less free memory than that could be killed between two measurements, so it checks its memory in
-	// between.
+	// fastestFill is the assumed maximum rate, in bytes per second, at which publishers fill a node's memory. A node with
+	// less than one second of headroom at this rate could be killed before the next measurement, so it makes extra memory
+	// checks.
 	fastestFill = 2 << 30
-	// minMemoryCheckInterval is the shortest time between two of those checks.
+	// minMemoryCheckInterval is the minimum interval between the extra memory checks.
 	minMemoryCheckInterval = 20 * time.Millisecond
 	// reportTTL is how long another node's report is valid. Reports are repeated at least once a second, and a link
 	// that is silent for three seconds is broken.
@@ -43,8 +43,8 @@ type Config struct {
 
 	Watermark     Limit // higher memory usage raises an alarm
 	DiskFreeLimit Limit // less free disk space raises an alarm
-	// DiskNeeded is the free space that the node needs to keep running. It is the minimum for DiskFreeLimit, unless
-	// that is disabled.
+	// DiskNeeded is the free space that the node needs to keep running. A lower DiskFreeLimit is raised to this value, unless
+	// the limit is disabled.
 	DiskNeeded uint64
 
 	// Tell is called when this node's own alarms change. It must send them to the other nodes and keep repeating
@@ -151,8 +151,8 @@ func (a *Alarms) awaitPoll(ctx context.Context, due <-chan time.Time) bool {
 	}
 }
 
-// nextMemoryCheck fires before the memory can fill up. It never fires if the next poll comes soon enough or the
-// memory alarm is already set.
+// nextMemoryCheck returns a timer channel that fires before memory could fill up. The channel never fires if the next poll
+// comes soon enough or the memory alarm is already set.
 func nextMemoryCheck(s Status) <-chan time.Time {
 	free := s.MemoryTotal - min(s.MemoryUsed, s.MemoryTotal)
 	if s.MemoryTotal == 0 || s.Alarms&Memory != 0 || free >= fastestFill {

@@ -39,7 +39,7 @@ import (
 )
 
 const (
-	// stepTimeout bounds the start or the cut on one replica. It covers an election after a node has hung.
+	// stepTimeout limits the start step or cut step on one replica. It allows time for an election after a node hangs.
 	stepTimeout = 10 * time.Second
 	// maxBackups is how many backups a node coordinates at a time.
 	maxBackups = 2
@@ -74,7 +74,7 @@ func (s *Service) Register(r grpc.ServiceRegistrar) { pb.RegisterBackupServer(r,
 // source is a started capture of one group, on this node or another.
 type source interface {
 	cut() (messages, bytes uint64, err error)
-	// step performs a step of a consistent cut. The last one replaces cut.
+	// step performs one step of a consistent cut. The final step is used instead of the cut method.
 	step(*pb.BackupCaptureRequest) (*pb.BackupCaptureReply, error)
 	// read emits one unnamed section for each queue, in order.
 	read(queues []queue.ID, emit func(backup.Record) error) error
@@ -85,7 +85,7 @@ type source interface {
 type Capture struct {
 	service    *Service
 	cancel     context.CancelFunc
-	needsSteps bool // replicas on older nodes cannot serve it
+	needsSteps bool // requires the step protocol, which older nodes lack
 
 	mu              sync.Mutex // guards the fields below until Service.Capture returns
 	sources         map[uint64]source
@@ -167,7 +167,7 @@ func inEach(groups map[uint64][]*topology.Queue, step func(group uint64) error) 
 	return nil
 }
 
-// start tries each replica of a group, beginning with the local one.
+// start starts a capture on one of a group's replicas, trying the local replica first.
 func (c *Capture) start(ctx context.Context, id uint64, queues []queue.ID) error {
 	s := c.service
 	var errs []error
@@ -186,7 +186,7 @@ func (c *Capture) start(ctx context.Context, id uint64, queues []queue.ID) error
 			return nil
 		}
 		errs = append(errs, fmt.Errorf("node %s: %w", s.cfg.NodeName(node), err))
-		if errors.Is(err, errNoLeader) || errors.Is(err, errLeaderHasNoBackups) { // it would be the same for another replica
+		if errors.Is(err, errNoLeader) || errors.Is(err, errLeaderHasNoBackups) { // other replicas would fail the same way
 			break
 		}
 	}
@@ -277,7 +277,7 @@ func label(q *topology.Queue, section backup.Queue) *backup.Queue {
 	return &section
 }
 
-// Close releases all holds. It must be called exactly once.
+// Close releases the capture's holds on log compaction. It must be called exactly once.
 func (c *Capture) Close() {
 	c.release()
 	<-c.service.slots

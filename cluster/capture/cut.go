@@ -21,9 +21,9 @@ const (
 	// shortPause limits the pauses of the first shortAttempts attempts. Later ones use group.MaxPause.
 	shortPause    = time.Second
 	shortAttempts = 3
-	// maxAttempts does not count the attempts that end with errDeletedQueue.
+	// maxAttempts limits the attempts at a cut, not counting those that fail with errDeletedQueue.
 	maxAttempts = 6
-	// retryPeriod is how long new attempts are started. It covers the 30 s for which dead letters outlive their queue.
+	// retryPeriod is how long a cut is retried. It exceeds the 30 s that dead letters can outlive a deleted queue.
 	retryPeriod = 45 * time.Second
 	maxBackoff  = 2 * time.Second
 )
@@ -36,11 +36,12 @@ var (
 		"finish the upgrade, or stop the clients")
 )
 
-// Cut captures replicated queues as they all were at one instant during the call. No transaction is partly applied
-// at that instant. The result is usable until ctx ends. Errors wrap leader.ErrUnavailable.
+// Cut captures all selected replicated queues at a single instant during the call. No transaction is partly applied at that
+// instant. The result is usable until ctx is done. Errors wrap leader.ErrUnavailable.
 //
-// expected are the queues as known before the call. view must read the current definitions, and return the queues to
-// capture. Clients wait while it runs. It may be called several times, and its last call contains the instant.
+// The expected argument lists the queues known before the call. The view callback must read the current definitions and
+// return the queues to capture. Clients are blocked while view runs. It may be called several times, and the captured instant
+// falls within the last call.
 func (s *Service) Cut(ctx context.Context, expected []*topology.Queue, view func(context.Context) ([]*topology.Queue, error)) (*Capture, error) {
 	if err := s.takeSlot(); err != nil {
 		return nil, err
@@ -54,8 +55,8 @@ func (s *Service) Cut(ctx context.Context, expected []*topology.Queue, view func
 	return c, nil
 }
 
-// cutter repeats attempts at a consistent cut. All groups take part, because any of them may have dead letters of a
-// deleted queue. The exception is a group that has no leader and is not needed.
+// cutter takes a consistent cut, retrying on failure. All groups take part, because any group may hold dead letters from a
+// deleted queue. A group is skipped only if it has no leader and is not in the needed map.
 type cutter struct {
 	service    *Service
 	view       func(context.Context) ([]*topology.Queue, error)
@@ -100,7 +101,7 @@ type attempt struct {
 	capture *Capture
 	groups  map[uint64][]*topology.Queue // the groups that take part
 
-	mu          sync.Mutex // guards the fields below, and leaderless, while a step runs
+	mu          sync.Mutex // guards the fields below and the leaderless field during a step
 	final       bool       // another attempt would fail too
 	olderLeader bool
 }
@@ -150,7 +151,7 @@ func (a *attempt) start(ctx context.Context) error {
 	return err
 }
 
-// finishTransactions pauses decisions, and waits until the transactions that are decided are applied everywhere.
+// finishTransactions pauses new commit decisions and waits until all groups have applied the decided transactions.
 func (a *attempt) finishTransactions() error {
 	deadline := time.Now().Add(a.limit)
 	states, err := a.step(pb.BackupStep_PAUSE_DECISIONS, nil)
@@ -221,8 +222,8 @@ func (a *attempt) step(kind pb.BackupStep_Kind, queues map[uint64][]*topology.Qu
 	return all, err
 }
 
-// check returns an error if the groups cannot be backed up in these states. A primary keeps its decision until all
-// parts are applied, so a transaction is partly applied if and only if it is both decided and prepared.
+// check returns an error if the groups' states cannot be backed up. A transaction's primary group keeps the commit decision
+// until all parts are applied, so a transaction is partly applied exactly when it has both a decision and a prepared part.
 func (a *attempt) check(states replies) error {
 	decided, split := states.decided(), false
 	for _, state := range states {

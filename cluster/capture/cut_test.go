@@ -20,7 +20,7 @@ import (
 type scriptedNode struct {
 	pb.UnimplementedBackupServer
 	olderReplica, olderLeader bool
-	paused                    replies // what the groups hold once proposals are paused
+	paused                    replies // each group's state once proposals are paused
 	failedCuts                int     // failed cuts of group 1
 }
 

@@ -102,9 +102,9 @@ func (s *Service) readIndex(ctx context.Context, g *group.Group, step *pb.Backup
 	}
 }
 
-// holdUntilEnd releases the hold when the capture ends. It also ends the capture when a disk alarm is raised, because
-// the hold could keep publishers blocked. An alarm that preceded the capture does not end it: an operator may well
-// want a backup then.
+// holdUntilEnd releases the compaction hold when the capture ends. A new disk alarm aborts the capture, because the hold
+// could keep publishers blocked. An alarm raised before the capture began is ignored, because an operator may want a backup
+// during an alarm.
 func (src *localSource) holdUntilEnd(alarmed bool) {
 	defer close(src.ended)
 	defer src.resume()
@@ -156,7 +156,7 @@ func (src *localSource) read(queues []queue.ID, emit func(backup.Record) error) 
 	copies := make([]*queue.Capture, len(queues))
 	for i, id := range queues {
 		copies[i] = src.copies[id]
-		if copies[i] == nil { // it has had neither settings nor messages yet
+		if copies[i] == nil { // the queue has not been configured or published to yet
 			copies[i] = &queue.Capture{NextSeq: 1}
 		}
 	}

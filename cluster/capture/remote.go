@@ -19,7 +19,7 @@ import (
 // replyTimeout bounds the wait for one reply of another node. That node reports its own timeouts first.
 const replyTimeout = time.Minute
 
-// remoteSource is a capture of a replica on another node, which holds it while the stream is open.
+// remoteSource is a capture of a replica on another node. That node keeps the capture while the stream is open.
 type remoteSource struct {
 	stream pb.Backup_CaptureClient
 	cancel context.CancelFunc
@@ -69,7 +69,7 @@ func convert[To, From ~uint64](from []From) []To {
 	return to
 }
 
-// fromStatus turns the error of a gRPC call into one for an operator.
+// fromStatus converts a gRPC error into an operator-facing error.
 func fromStatus(err error) error {
 	switch s, ok := status.FromError(err); {
 	case err == nil || !ok:
@@ -128,7 +128,7 @@ func (src *remoteSource) read(queues []queue.ID, emit func(backup.Record) error)
 		}
 	}
 	if e, ok := errors.AsType[*backup.Error](err); ok && !errors.Is(e, backup.ErrCorrupt) {
-		return e.Cause // an offset in the transfer would be mistaken for one in the backup
+		return e.Cause // omit the transfer offset, which would be mistaken for a backup file offset
 	}
 	return err
 }

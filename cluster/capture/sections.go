@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// prefetchBytes bounds the messages of small queues that are read together.
+	// prefetchBytes limits the total size of the messages prefetched for a batch of small queues.
 	prefetchBytes = 24 << 20
 	// messageOverhead estimates the memory of a prefetched message beyond its body.
 	messageOverhead = 256
@@ -39,7 +39,7 @@ func writeSections(queues []*queue.Capture, at time.Time, payload func(index uin
 	return nil
 }
 
-// smallQueues returns how many of the first queues fit into prefetchBytes together, but at least 1.
+// smallQueues returns the length of the longest prefix of queues that fits in prefetchBytes, but at least 1.
 func smallQueues(queues []*queue.Capture) int {
 	size := uint64(0)
 	for i, q := range queues {
@@ -97,8 +97,8 @@ type entryReader struct {
 	batch      []byte
 }
 
-// prefetch reads the messages of several queues in the order of the log. It stops early if they are larger than
-// estimated; the others are then read when they are needed.
+// prefetch reads the messages of several queues in log order. It stops early if the messages are larger than estimated, and
+// the rest are then read on demand.
 func (r *entryReader) prefetch(queues []*queue.Capture) error {
 	r.prefetched, r.index = nil, 0
 	if len(queues) < 2 {

@@ -52,7 +52,7 @@ func TestSmallQueuesShareOnePassOverTheLog(t *testing.T) {
 	if got, want := fmt.Sprint(bodies), "[0.0 0.1 1.0 1.1 2.0 2.1 3.0 3.1 4.0 4.1]"; err != nil || got != want {
 		t.Errorf("wrote %s, %v; want %s", got, err, want)
 	}
-	if want := []uint64{1, 2, 1, 2, 1, 2}; !slices.Equal(read, want) { // before the large queue, for it, and after it
+	if want := []uint64{1, 2, 1, 2, 1, 2}; !slices.Equal(read, want) { // one pass each for the earlier queues, the large queue and the later queues
 		t.Errorf("read the entries %v, want %v", read, want)
 	}
 }

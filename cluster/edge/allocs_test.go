@@ -19,7 +19,7 @@ func (c *counter) Confirmed(tags []uint64, _ error) { c.confirmed += len(tags) }
 func (c *counter) Deliver(ds []leader.Delivery)     { c.delivered += len(ds) }
 func (c *counter) Cancelled(error)                  {}
 
-// gatedLog accepts no batch while mu is held, so that the scheduler does not decide how many batches there are.
+// gatedLog blocks proposals while mu is held, so that the number of batches does not depend on scheduling.
 type gatedLog struct {
 	*transient.Log
 	mu sync.Mutex
@@ -50,7 +50,7 @@ func TestAllocationsFromPublishToAcknowledgement(t *testing.T) {
 		var count counter
 		check := func(what string, f func()) {
 			t.Helper()
-			n := testing.AllocsPerRun(runs-1, func() { // it adds one run to warm up
+			n := testing.AllocsPerRun(runs-1, func() { // AllocsPerRun adds one warm-up run
 				f()
 				time.Sleep(2 * settleRest)
 				synctest.Wait()

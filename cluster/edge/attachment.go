@@ -152,7 +152,7 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 		requests = a.flush()
 		if len(requests) > 0 {
 			select {
-			case <-renew.C: // a link that is never idle needs its lease too
+			case <-renew.C: // renew the lease even if the link is never idle
 				requests = append(requests, a.renewLease(link)...)
 			default:
 			}
@@ -171,10 +171,10 @@ func (a *attachment) use(ctx context.Context, link *consumeLink) {
 	}
 }
 
-// resumption returns the first requests for a new link: the unacknowledged messages, and all outcomes that no
-// leader has confirmed. An outcome names its deliveries (leader.Span), so repeating one that is already logged has
-// no effect. Unseen outcomes are not repeated, because the log does not count them and a client may have received
-// the message since. Such a message becomes ready again because no Resume lists it. The caller holds mu.
+// resumption returns the first requests for a new link: the unacknowledged messages, and all outcomes that no leader has
+// confirmed. Resending an outcome is idempotent, because it identifies specific deliveries (leader.Span). Outcomes of type
+// Unseen are not resent, because the log does not count them and a client may have received the message since. Such a message
+// becomes ready again because no Resume lists it. The caller holds mu.
 func (a *attachment) resumption() []leader.Request {
 	a.unsettled = slices.DeleteFunc(a.unsettled, func(u leader.Settle) bool { return u.Answer == leader.Unseen })
 	a.progressed()
@@ -188,7 +188,7 @@ func (a *attachment) resumption() []leader.Request {
 		s := a.subs[id]
 		s.outcomes[leader.Unseen] = nil
 		s.resumed = s.resumed || len(s.unacked) > 0
-		s.drainSent = false // the next flush repeats it
+		s.drainSent = false // the next flush resends the drain request
 		s.numberModified(nil)
 		for kind, spans := range s.outcomes {
 			if len(spans) > 0 {
@@ -371,8 +371,8 @@ func (a *attachment) queue(s *subscription, urgent bool) {
 	}
 }
 
-// announced handles the announcement that node leads the group in term. It reports whether the attachment will resume
-// there.
+// announced handles a node's announcement that it leads the group in the given term. The result reports whether the
+// attachment will resume on that node.
 func (a *attachment) announced(node string, term uint64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -35,8 +35,8 @@ func (e *Edge) Browse(ctx context.Context, id queue.ID, b leader.Browse, filter 
 	return s, nil
 }
 
-// Operate drops or moves messages on the queue's leader. If the response to an attempt is lost, the retry does not
-// count the messages that the attempt handled.
+// Operate drops or moves messages on the queue's leader. If a response is lost and the request is retried, the result omits
+// the messages handled by the earlier attempt.
 func (e *Edge) Operate(ctx context.Context, id queue.ID, o leader.Operation) (leader.Operated, error) {
 	call := &pb.OperateCall{Numbers: o.Numbers, Letters: o.Letters}
 	if d := o.To; d != nil {

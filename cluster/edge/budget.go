@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/confirm"
 )
 
-// budget limits the bytes that a session keeps. An empty budget admits one message of any size. Waiters are
+// budget limits a session's unconfirmed bytes. When no bytes are in use, it admits one message of any size. Waiters are
 // admitted in order, so that small messages cannot starve a large one.
 type budget struct {
 	mu      sync.Mutex
@@ -71,7 +71,7 @@ func (b *budget) acquire(ctx context.Context, n int, mayFail bool) error {
 	return ctx.Err()
 }
 
-// failWaiters times out the waiters that may fail and have been waiting since the given time or longer.
+// failWaiters times out the waiters that have mayFail set and started waiting at or before the given time.
 func (b *budget) failWaiters(before time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -37,8 +37,8 @@ func fromCounts(r *pb.CallReply) leader.Counts {
 	}
 }
 
-// Purge drops a queue's ready messages. The count omits those of an attempt whose response was lost. That is no
-// error, because the queue is purged, and an error would close an AMQP client's connection.
+// Purge drops a queue's ready messages. If a response is lost, the count omits the messages purged by that attempt. Purge
+// still succeeds, because the queue was purged and an error would close an AMQP client's connection.
 func (e *Edge) Purge(ctx context.Context, id queue.ID) (uint64, error) {
 	r, interrupted, err := e.callCounting(ctx, id, &pb.CallRequest{Call: &pb.CallRequest_Purge{Purge: true}})
 	if interrupted && err == nil {

@@ -17,9 +17,9 @@ func (e *Edge) HasCapacity(to []queue.ID, m *queue.Message) bool {
 	return true
 }
 
-// AwaitCapacity waits in line with blocked publishes until each session of the queues has had capacity for a message
-// of this size. It reserves nothing, so the message is then published with Receipt.Admitted. If mayFail is set, it
-// fails with ErrUnanswered as Publish would.
+// AwaitCapacity queues behind blocked publishes until each target session has had room for a message of the given size. It
+// reserves nothing, so the caller then publishes with Receipt.Admitted to avoid waiting again. If mayFail is set,
+// AwaitCapacity can time out with ErrUnanswered, like Publish.
 func (e *Edge) AwaitCapacity(ctx context.Context, to []queue.ID, size int, mayFail bool) error {
 	for _, id := range to {
 		if s := e.sessionOf(id); s != nil {
@@ -43,7 +43,7 @@ func (e *Edge) sessionOf(id queue.ID) *session {
 	return e.sessions[t]
 }
 
-// available reports whether acquire would not wait.
+// available reports whether n bytes can be acquired without blocking.
 func (b *budget) available(n int) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

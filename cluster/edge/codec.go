@@ -166,7 +166,7 @@ func decodeDeliveries(b []byte) ([]leader.Delivery, error) {
 		if err != nil {
 			return nil, err
 		}
-		if list == nil { // the other deliveries are probably as large as the first
+		if list == nil { // estimate the capacity from the size of the first delivery
 			first := len(b) - len(r.b)
 			list = make([]leader.Delivery, 0, min((len(b)+first-1)/first, maxExpectedDeliveries))
 		}
@@ -227,7 +227,7 @@ func fromSpans(rs []*pb.Span) []leader.Span {
 	return list
 }
 
-// refinedAnswer returns 0 for a settlement outcome that every release supports.
+// refinedAnswer encodes a settlement outcome that older releases lack. It returns 0 for all other outcomes.
 func refinedAnswer(a leader.Answer) uint32 {
 	if a == a.Basic() {
 		return 0
@@ -291,8 +291,8 @@ func fromConsumer(c *pb.Consumer) leader.Consumer {
 	return l
 }
 
-// pingSub is a subscription number that no edge assigns. A Ping travels as a Cancel of it and a Pong
-// as the Cancelled that follows, because leaders that predate pings respond to that in the same way.
+// pingSub is a reserved subscription number. On the wire, a Ping is a Cancel for pingSub and a Pong is the Cancelled
+// response. This encoding also works with leaders that predate pings.
 const pingSub = 0
 
 // toRequest converts a request of broker/leader to its wire form. fromRequest is its inverse.

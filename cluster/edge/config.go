@@ -21,10 +21,10 @@ type Target struct {
 	Group uint64 // 0 for transient queues
 	Home  string // ServerID of a transient queue's node
 	Epoch uint64 // epoch of the process on Home that holds the queue
-	// Moves and Hops are used only for publishing. Messages that are dead-lettered from a transient queue get separate
-	// sessions, because they must not wait for memory behind other publishes. Moves selects those that stay in this
-	// node's memory. Hops groups those that go to another node by how often they were dead-lettered, and that node
-	// rejects them if it has no memory for them.
+	// Moves and Hops are used only for publishing. Dead letters from transient queues get separate sessions, because they
+	// must not wait for memory behind other publishes. Moves is set for dead letters that stay in this node's memory. For
+	// dead letters sent to another node, Hops is the number of times they have been dead-lettered. The receiving node rejects
+	// them if it is out of memory.
 	Moves bool
 	Hops  uint8
 }
@@ -48,15 +48,15 @@ type Config struct {
 	Session queue.Session // identifies this process as a publisher
 	Local   Local
 	Conns   Conns
-	// Locate finds where a queue is served; false when no such queue is known.
+	// Locate returns the target that serves a queue, or false if the queue is unknown.
 	Locate func(queue.ID) (Target, bool)
 	// Replicas lists the ServerIDs of a group's replicas.
 	Replicas func(group uint64) []string
 	// HomeAlive reports whether a process with transient queues still counts as
 	// running: false once the meta group has dropped its queues.
 	HomeAlive func(home leader.EdgeID) bool
-	// AnyGroup returns a queue group that can record the decision of a transaction over transient queues only. If it
-	// is nil or finds none, that decision is lost when one of their nodes fails.
+	// AnyGroup returns a queue group to store the commit decision of a transaction that involves only transient queues. If
+	// AnyGroup is nil or finds no group, the decision can be lost when a participating node fails.
 	AnyGroup func() (group uint64, ok bool)
 	// Caller returns the sender of an RPC.
 	Caller func(context.Context) (leader.EdgeID, bool)
@@ -142,8 +142,8 @@ func (e *Edge) start(run func(context.Context)) (stop context.CancelFunc) {
 	return stop
 }
 
-// followEvery is how often links are checked against the leaders that the local replicas know, and home nodes for
-// liveness.
+// followEvery is how often the edge checks that its links point to the current leaders, as known to the local replicas, and
+// that home nodes are alive.
 const followEvery = 400 * time.Millisecond
 
 // follow periodically closes links to former leaders, and ends the sessions and attachments of dead home nodes. Polling
@@ -183,8 +183,8 @@ func (e *Edge) Forget(id queue.ID) {
 	e.deletions.gone(id)
 }
 
-// ForgetAll drops all cached targets. It is called when the definitions are reset, which does not list the deleted
-// queues.
+// ForgetAll drops all cached targets. It is called when the definitions are reset, because a reset does not report which
+// queues were deleted.
 func (e *Edge) ForgetAll() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -192,8 +192,8 @@ func (e *Edge) ForgetAll() {
 	e.forgets++
 }
 
-// target returns where a queue is served. That never changes, so it is cached, unless the queue may have been deleted
-// during the lookup.
+// target returns the target that serves a queue. A queue's target never changes, so the result is cached, unless the queue
+// may have been deleted during the lookup.
 func (e *Edge) target(id queue.ID) (Target, bool) {
 	e.mu.RLock()
 	t, ok := e.targets[id]

@@ -15,7 +15,7 @@ func (e *Edge) homeGone(t Target) bool {
 	return t.Group == 0 && home != e.cfg.Self && !e.cfg.HomeAlive(home)
 }
 
-// endGone ends the sessions and attachments whose home process is gone. An idle one would never notice by itself.
+// endGone closes the sessions and attachments whose home process has exited. They cannot detect this while idle.
 func (e *Edge) endGone() {
 	var sessions []*session
 	var attachments []*attachment

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 )
 
-// copiedBodyBytes is the size up to which copying a body costs less than sending it as a buffer of its own.
+// copiedBodyBytes is the largest body size for which copying is cheaper than sending a separate buffer.
 const copiedBodyBytes = 4 << 10
 
 // deliveriesFrame is an encoded ConsumeEvent with deliveries. It can be sent only once, because gRPC frees its buffers.
@@ -42,7 +42,7 @@ func frameDeliveries(term uint64, ev leader.Deliveries) deliveriesFrame {
 	b = protowire.AppendVarint(protowire.AppendTag(b, 3, protowire.BytesType), uint64(size))
 
 	whole := mem.NewBuffer(pooled, peer.Buffers())
-	defer whole.Free() // each slice of it holds its own reference
+	defer whole.Free() // each slice holds its own reference to the buffer
 	var pieces deliveriesFrame
 	from := 0
 	for i := range ev.List {

@@ -12,9 +12,9 @@ type drainRequest struct {
 	done       func(leader.Drained)
 }
 
-// Drain calls done after all deliveries, once the consumer has used its message credit or no more messages are
-// available. Unused credit is revoked unless keepCredit is set. done follows the rules of Deliveries: it is called
-// once, even across leader changes, and never after deliveries have ended. Drain needs level 3.
+// Drain calls done once the consumer has used its message credit or no more messages are available, after all preceding
+// deliveries. Unused credit is revoked unless keepCredit is set. The callback follows the rules of Deliveries. It runs once,
+// even across leader changes, and never after deliveries have ended. Drain needs level 3.
 func (h *Subscription) Drain(keepCredit bool, done func(leader.Drained)) {
 	s := h.s
 	s.a.mu.Lock()

@@ -110,7 +110,8 @@ func TestAwaitCapacity(t *testing.T) {
 	})
 }
 
-// Credit is negative when it was lowered while deliveries were in flight. In Resume, that would mean unlimited.
+// Credit can go negative if it is lowered while deliveries are in flight. It must not be sent as is in a Resume, where
+// negative means unlimited.
 func TestNegativeCreditSurvivesResume(t *testing.T) {
 	for _, interrupt := range []func(*consumerRig){(*consumerRig).change, func(r *consumerRig) { r.breakLink() }} {
 		synctest.Test(t, func(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// pingsMax bounds the unanswered pings of a link. Beyond it the edge stops sending them, and the leader evicts it.
+// pingsMax limits a link's unanswered pings. At the limit the edge stops pinging, and the leader evicts the edge.
 const pingsMax = 1024
 
 // newLease starts the delivery lease of a link. It must be called before the link attaches to its engine.
@@ -17,7 +17,7 @@ func newLease() *leader.Lease {
 	return lease
 }
 
-// renewLease extends the delivery lease of a local link, or returns the Ping that does so for a remote one.
+// renewLease renews a local link's delivery lease directly. For a remote link, it returns the Ping to send.
 func (a *attachment) renewLease(link *consumeLink) []leader.Request {
 	now := time.Now()
 	if leading := link.lease.Leading; leading != nil {

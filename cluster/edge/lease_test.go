@@ -19,7 +19,7 @@ type deposable struct {
 
 func (l *deposable) Leased() bool { return !l.deposed.Load() }
 
-// leaseRig is a consumerRig with a log that can lose its Raft lease, and an edge on the leader's node or another.
+// leaseRig returns a consumerRig whose log can lose its Raft lease, and an edge that is local or remote to the leader.
 func leaseRig(t *testing.T, remote bool) (*consumerRig, *deposable, *Edge) {
 	r := newConsumerRig(t)
 	log := &deposable{Log: r.log}
@@ -85,7 +85,7 @@ func TestNoAckDeliveriesNeedNoLease(t *testing.T) {
 	})
 }
 
-// A pong that waited in a socket buffer extends the lease from the time of its ping.
+// A delayed pong extends the lease from when the ping was sent, not from when the pong arrived.
 func TestLatePongDoesNotRenewTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, link := &attachment{}, &consumeLink{lease: newLease()}

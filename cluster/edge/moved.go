@@ -8,9 +8,9 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// movedMessage collects the outcome of a moved or dead-lettered message that is routed to several queues. Its source
-// removes it after a confirm, so it is refused if all of those queues were deleted. If only some were, it is
-// confirmed, because sending it again would duplicate it in the others.
+// movedMessage combines the outcomes of a moved or dead-lettered message that is routed to several queues. A confirm makes
+// the source queue drop the message, so the publish is rejected if all destinations were deleted. If only some were deleted,
+// the publish is confirmed, because a retry would create duplicates in the remaining queues.
 type movedMessage struct {
 	receipt   confirm.Receipt
 	deletions *pendingDeletions
@@ -37,7 +37,7 @@ type movedPart struct {
 	queues  []queue.ID
 }
 
-// countUnstored records that n deleted queues did not store a message. It must precede the completion of r.
+// countUnstored records that n deleted queues did not store a message. It must be called before r is completed.
 func (d *pendingDeletions) countUnstored(r confirm.Receipt, n int) {
 	switch h := r.Confirms.(type) {
 	case *movedPart:

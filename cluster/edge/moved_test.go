@@ -51,7 +51,7 @@ func TestAMovedMessageThatNoQueueStoresIsRefused(t *testing.T) {
 				e.deletions.gone(txRight)
 				expect("if-empty is deleting the queue", c.want)
 
-				idle := newSession(e, Target{Group: 1}) // it does not run, so it sends nothing
+				idle := newSession(e, Target{Group: 1}) // never started, so it sends nothing
 				idle.stop = func() {}
 				e.mu.Lock()
 				e.sessions[idle.target] = idle
@@ -67,7 +67,8 @@ func TestAMovedMessageThatNoQueueStoresIsRefused(t *testing.T) {
 }
 
 func TestMovedMessageIsConfirmedIfAnyQueueStoresIt(t *testing.T) {
-	// The edge has not learned yet that the first two are deleted. It learns of the third while the message is in flight.
+	// The edge does not know that the first two queues are deleted. It learns that the third is deleted while the message is
+	// in flight.
 	const forgotten, forgottenToo, justDeleted, sealed, sealedToo = 21, 31, 32, txRight, txLocal
 	for name, c := range map[string]struct {
 		to   []queue.ID

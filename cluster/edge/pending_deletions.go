@@ -18,9 +18,9 @@ const (
 	maxDeferredConfirms = 1 << 16
 )
 
-// pendingDeletions holds the confirms of messages that arrived while their queue was being deleted. A sealed queue
-// stores none of them. As in RabbitMQ, they are confirmed once the queue is gone. If the queue survives, they are
-// rejected, because a confirm would claim that it has them.
+// pendingDeletions defers the confirms of messages published to a queue that is sealed for deletion and so does not store
+// them. As in RabbitMQ, the messages are confirmed once the queue is deleted. If the deletion is abandoned, they are
+// rejected, because a confirm would wrongly imply that they were stored.
 type pendingDeletions struct {
 	mu     sync.Mutex
 	queues map[queue.ID][]*deferredConfirms
@@ -68,7 +68,7 @@ func (d *pendingDeletions) put(b *deferredConfirms, queues []queue.ID) bool {
 	return true
 }
 
-// gone records that a queue is no longer defined, and confirms the messages that waited only for it.
+// gone records that a queue was deleted, and confirms the messages that are not waiting for any other deletion.
 func (d *pendingDeletions) gone(id queue.ID) {
 	d.mu.Lock()
 	var over []*deferredConfirms
@@ -136,8 +136,8 @@ func (e *Edge) checkDeletions() {
 	}
 }
 
-// awaitDeletion removes from a batch the receipts of the messages that sealed queues did not store, and defers
-// them until those queues are deleted. refused holds arrival numbers in ascending order.
+// awaitDeletion defers the confirms of messages refused by sealed queues until those queues are deleted, and removes their
+// receipts from the batch. The refused slice holds arrival numbers in ascending order.
 func (e *Edge) awaitDeletion(f *flight, sealed []queue.ID, refused []int) {
 	commands, err := queue.Decode(f.batch)
 	if err != nil {

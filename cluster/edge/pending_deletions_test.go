@@ -143,7 +143,7 @@ func TestPublishIsNackedIfTheDeletionDoesNotComplete(t *testing.T) {
 	})
 }
 
-// The messages of channels without confirms do not hide the refusals of others.
+// Nacks reach their publishers even when mixed with messages from channels that are not in confirm mode.
 func TestNacksAreReportedAmongMessagesWithoutConfirms(t *testing.T) {
 	o := &confirmRecorder{results: make(map[uint64]error)}
 	complete([]confirm.Receipt{{}, {Confirms: o, Tag: 1}}, []int{0, 1}, nil)

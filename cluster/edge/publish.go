@@ -25,7 +25,7 @@ func (e *Edge) Publish(ctx context.Context, to []queue.ID, m *queue.Message, r c
 	if err := m.Validate(); err != nil {
 		return err
 	}
-	// The source of a moved or dead-lettered message removes it after the confirm, and routes it again after a refusal.
+	// A confirm makes the source queue drop a moved or dead-lettered message, whereas a rejection makes it reroute.
 	r.MustStore = r.MustStore || m.Passed || m.DuplicateCheck == queue.NeverDuplicate()
 	if len(to) == 1 {
 		t, ok := e.target(to[0])
@@ -38,8 +38,8 @@ func (e *Edge) Publish(ctx context.Context, to []queue.ID, m *queue.Message, r c
 	return e.publishToSeveral(ctx, to, m, r)
 }
 
-// publishToSeveral publishes m once to each target of the queues. Its lists stay on the stack for a typical fanout.
-// It searches the targets linearly, because a cluster has only a few of them per node.
+// publishToSeveral groups the queues by target and publishes m once per target. For a typical fanout, its slices stay on the
+// stack. A linear search is enough, because there are only a few targets per node.
 func (e *Edge) publishToSeveral(ctx context.Context, to []queue.ID, m *queue.Message, r confirm.Receipt) error {
 	var moved *movedMessage
 	if r.MustStore && r.Confirms != nil && len(to) > 0 {
@@ -100,7 +100,7 @@ func (e *Edge) publish(ctx context.Context, t Target, to []queue.ID, m *queue.Me
 func (e *Edge) onward(t *Target, m *queue.Message) *queue.Message {
 	on := *m
 	switch {
-	case !m.Moves: // its source is a replicated queue, where it can wait like any message
+	case !m.Moves: // a dead letter from a replicated queue can wait like any other publish
 		on.Hops = 0
 	case t.Home == e.cfg.Self.Node:
 		t.Moves = true

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// expirePublishes fails the publishes that got no response within PublishTimeout. Without a majority, they would
-// wait forever.
+// expirePublishes fails the publishes that got no response within PublishTimeout. Otherwise, publishes to a group that has
+// lost its majority would wait forever.
 func (e *Edge) expirePublishes() {
 	if e.cfg.PublishTimeout < 0 {
 		return
@@ -26,11 +26,11 @@ func (e *Edge) expirePublishes() {
 	}
 }
 
-// failTimedOut fails the messages that may fail and arrived before the given time, if the target has had no
-// reachable leader since then. Unsent messages are dropped, so their publishers can resend them without creating
-// duplicates. Sent messages may have been stored, so they stay in flight. Publishes that wait for budget fail too,
-// because messages that cannot fail may be using all of it. Nothing times out while a leader is reachable, because
-// the leader may itself be waiting for space.
+// failTimedOut fails messages that arrived before the given time, if the target has had no reachable leader since then. It
+// affects only messages whose publisher can be notified. Unsent messages are dropped, so republishing them creates no
+// duplicates. Sent messages may have been stored, so they stay in flight. Publishes waiting for budget also fail, because
+// messages that cannot time out may hold the whole budget. Nothing times out while a leader is reachable, because the leader
+// may itself be waiting for space.
 func (s *session) failTimedOut(before time.Time) {
 	s.mu.Lock()
 	if !s.busy() || !s.unserved(before) {
@@ -98,7 +98,7 @@ func (f *flight) mayFail() bool {
 	return slices.ContainsFunc(f.receipts, func(r confirm.Receipt) bool { return r.MayFail })
 }
 
-// removeFailable removes the messages that may fail from a batch. It appends their receipts to failed and also
+// removeFailable removes the messages that are allowed to time out from a batch. It appends their receipts to failed and also
 // returns their size.
 func (f *flight) removeFailable(failed []confirm.Receipt) (_ []confirm.Receipt, bytes int) {
 	var rest queue.Builder

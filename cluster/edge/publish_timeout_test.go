@@ -99,7 +99,7 @@ func (l *silentLog) Propose(batch []byte, done func([]queue.Answer, error)) {
 	l.slowLog.Propose(batch, done)
 }
 
-// part starts to withhold responses, or fails the withheld ones as if the leader were lost.
+// part(true) starts withholding responses. part(false) fails the withheld responses, as if the leader were lost.
 func (l *silentLog) part(on bool) {
 	l.mu.Lock()
 	waiting := l.waiting

@@ -9,7 +9,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// pingTimeout is shorter than tryTimeout, so that the node that asked still gets a reply.
+// pingTimeout is shorter than tryTimeout, so that the caller gets a reply even if a ping times out.
 const pingTimeout = time.Second
 
 // Removal asks a queue's leader whether the queue is about to be removed. Abandoned is set only
@@ -23,8 +23,8 @@ func removalRequest(autoDelete bool) *pb.CallRequest {
 	return &pb.CallRequest{Call: &pb.CallRequest_Observe{Observe: true}, Removal: true, AutoDelete: autoDelete}
 }
 
-// removal serves Removal. The engine learns of a node's failure later than that node's clients
-// may, so a consumer counts only if its node responds now.
+// removal is the leader's side of Removal. A failed node's clients may notice the failure before the engine does, so a
+// consumer counts only if its node responds to a ping.
 func (e *Edge) removal(ctx context.Context, engine *leader.Engine, r *pb.CallRequest) (*pb.CallReply, error) {
 	removal, err := engine.Removal(ctx, queue.ID(r.Queue))
 	reply := &pb.CallReply{RemovalPending: removal.Pending}
@@ -34,8 +34,8 @@ func (e *Edge) removal(ctx context.Context, engine *leader.Engine, r *pb.CallReq
 	return reply, err
 }
 
-// responds reports whether a process replies and is not stopping. It asks the engine of the
-// process's transient queues about queue 0, which never exists.
+// responds reports whether a process is reachable and not shutting down. As a ping, it queries the process's transient queue
+// engine for queue 0, which never exists.
 func (e *Edge) responds(ctx context.Context, process leader.EdgeID) bool {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()

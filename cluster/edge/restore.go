@@ -37,9 +37,9 @@ func restoreStatus(ctx context.Context, engine *leader.Engine, id queue.ID) (*pb
 	}}, err
 }
 
-// Restore applies the batches of a queue.RestoreBuilder in order, until next returns io.EOF. It keeps several in
-// flight, and resends them to a new leader. It needs no session, because the queue recognizes a repeated batch.
-// If next fails, the batches before the failure are still applied.
+// Restore applies the batches of a queue.RestoreBuilder in order, until next returns io.EOF. It keeps several batches in
+// flight and resends them after a leader change. It needs no session, because the queue detects duplicate batches. If next
+// fails, the earlier batches are still applied.
 func (e *Edge) Restore(ctx context.Context, id queue.ID, next func() ([]byte, error)) error {
 	r := restorer{e: e, next: next, progressed: time.Now()}
 	for tries := 0; ; tries++ {
@@ -158,7 +158,7 @@ func (r *restorer) handle(a queue.Answer) (retry bool, err error) {
 		r.flights = slices.Delete(r.flights, 0, 1)
 		r.confirmed, r.progressed = r.confirmed+1, time.Now()
 		return false, nil
-	case queue.NoQueue: // a new queue reaches its group a moment after its definition, and a deletion may be abandoned
+	case queue.NoQueue: // may be temporary: the group has not created the queue yet, or a deletion may be abandoned
 		return true, leader.ErrNoQueue
 	case queue.Stale:
 		return false, leader.ErrRestoreRefused

@@ -33,9 +33,9 @@ func (e *Edge) ListScheduled(ctx context.Context, id queue.ID, q leader.Schedule
 var errOutcomeUnknown = fmt.Errorf("%w: the request was interrupted, and the message is no longer scheduled; it was either canceled or released",
 	leader.ErrUnavailable)
 
-// ChangeScheduled cancels or reschedules messages at their queue's leader, and returns how many there were. It needs
-// level 3. The count omits messages that were canceled by an attempt whose response was lost. If that leaves none,
-// the result is an error, because a count of 0 tells the caller that the cancellation came too late.
+// ChangeScheduled cancels or reschedules messages at the queue's leader and returns the number affected. It needs level 3. If
+// a response is lost, the count omits the messages canceled by that attempt. If the count is then 0, ChangeScheduled returns
+// an error, because 0 would tell the caller that the cancellation came too late.
 func (e *Edge) ChangeScheduled(ctx context.Context, id queue.ID, c leader.ScheduleChange) (count uint64, err error) {
 	t, ok := e.target(id)
 	if !ok {

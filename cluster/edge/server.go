@@ -180,7 +180,8 @@ func (s *Server) Leader(_ context.Context, r *pb.LeaderRequest) (*pb.LeaderReply
 	return &pb.LeaderReply{Leader: id}, nil
 }
 
-// Announced tells this node's edge that node leads a group in term. It reports whether subscriptions will resume there.
+// Announced tells the local edge about a group's new leader and term. It reports whether subscriptions will resume on that
+// leader.
 func (e *Edge) Announced(group, term uint64, node string) bool {
 	e.mu.RLock()
 	s := e.sessions[Target{Group: group}]

@@ -62,8 +62,9 @@ type session struct {
 func newSession(e *Edge, t Target) *session {
 	id := e.cfg.Session
 	if t.Group == 0 {
-		// A restarted home node has the same address, so batches for its previous process must not use up the sequence
-		// numbers of this session. Nor may those of an abandoned session, whose home node may turn out to be alive.
+		// Use a distinct session ID per home process. A restarted home node keeps its address, so batches sent to its old
+		// process could otherwise use up this session's sequence numbers. So could the batches of an abandoned session whose
+		// home node turns out to be alive.
 		id.Incarnation ^= (t.Epoch<<32 + e.over) * mix
 	}
 	if t.Moves {
@@ -222,8 +223,8 @@ func (s *session) waitForWork(ctx context.Context) bool {
 	}
 }
 
-// moved handles the announcement that node now leads the group. Batches in flight to another node, which may never
-// respond, are resent to the new leader.
+// moved handles the announcement of a new group leader. Batches in flight to any other node are resent to the new leader,
+// because the old leader may never respond.
 func (s *session) moved(node string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -251,7 +252,7 @@ func (s *session) use(ctx context.Context, link *publishLink) bool {
 		s.mu.Lock()
 		s.link = nil
 		if s.disconnectedAt.IsZero() || time.Since(began) >= s.e.cfg.PublishTimeout {
-			s.disconnectedAt = time.Now() // restart the timeout: a leader that stayed this long may have been waiting for space
+			s.disconnectedAt = time.Now() // restart the timeout: a leader connected this long may have been waiting for space
 		}
 		s.mu.Unlock()
 	}()
@@ -319,9 +320,9 @@ func (s *session) handleResponse(link *publishLink, a queue.Answer, seq uint64, 
 	complete(f.receipts, refused, nil)
 }
 
-// restartAfterRecovery continues under a new session ID when the leader lacks batches that were already confirmed.
-// The group lost them in a forced recovery and would otherwise wait for them forever. The unconfirmed batches
-// cannot have been applied there, because they follow the lost ones.
+// restartAfterRecovery switches to a new session ID when the group has lost confirmed batches in a forced recovery. The group
+// would otherwise wait forever for the missing sequence numbers. Resending the unconfirmed batches is safe: they come after
+// the gap, so they cannot have been applied.
 func (s *session) restartAfterRecovery(link *publishLink, seq uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -375,8 +376,8 @@ func arrivals(b *queue.Builder, n int) []int {
 	return list
 }
 
-// abandon completes the publishes to a transient queue whose node is gone. Batches in flight may have reached the
-// node, so they fail as lost. The others were published to queues that no longer exist.
+// abandon completes all pending publishes after the home node is gone. Batches in flight may have reached the node, so they
+// fail as lost. Unsent messages are treated as published to a deleted queue.
 func (s *session) abandon() {
 	s.mu.Lock()
 	s.over = true

@@ -318,8 +318,8 @@ func TestRestartedHomeNodeGetsANewSession(t *testing.T) {
 	})
 }
 
-// A home node that was presumed dead and lost its transient queues may get a new queue, and publishing to it must work.
-// The earlier messages, which no process received, belong to a deleted queue and are confirmed too.
+// A home node that was presumed dead loses its transient queues, but publishing to a new queue there must work. Earlier
+// messages that never reached the node count as published to a deleted queue, and are confirmed too.
 func TestPublishingResumesToAHomeNodePresumedDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &local{}

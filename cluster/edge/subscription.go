@@ -38,12 +38,12 @@ type subscription struct {
 	outcomes  [leader.Interrupt + 1][]leader.Span // not sent yet
 	credit    leader.Credit                       // not sent yet
 	cancel    bool                                // not sent yet
-	last      uint64                              // number of its last settlement
+	last      uint64                              // number of the subscription's last settlement
 
 	modified      []leader.Settle // outcomes with a modification; not numbered or sent yet
 	drains        []drainRequest  // awaiting a response
 	drainSent     bool            // drains[0] was sent over the current link
-	peakCredit    int             // the highest message credit so far, if it began with none
+	peakCredit    int             // highest message credit so far; only for consumers that started with no credit
 	activeChanged func(bool)      // may be nil
 
 	// resumed is set if s held messages while its link was replaced. The leader may have given them to another consumer.
@@ -135,7 +135,7 @@ func (e *Edge) begin(id queue.ID, c leader.Consumer, sink Deliveries, state subS
 // Subscription is a channel's handle on a consumer, or on a message from basic.get.
 type Subscription struct{ s *subscription }
 
-// reads reports whether s is a stream's consumer or a browser. It holds nothing, so its acknowledgements settle nothing.
+// reads reports whether s is a stream consumer or a browser. These hold no messages, so their acks settle nothing.
 func (s *subscription) reads() bool { return s.consumer.Start.From != 0 }
 
 // Settle acknowledges, rejects or requeues deliveries. It never blocks.
@@ -204,8 +204,8 @@ func (h *Subscription) Active() bool {
 	return s.active && s.state == consuming
 }
 
-// Release ends the subscription and requeues its unacknowledged messages. held says whether that counts as a failed
-// delivery.
+// Release ends the subscription and requeues its unacknowledged messages. The held argument is the outcome for those
+// messages, and determines whether they count as failed deliveries.
 func (h *Subscription) Release(held leader.Answer) {
 	s := h.s
 	s.a.mu.Lock()
@@ -213,9 +213,9 @@ func (h *Subscription) Release(held leader.Answer) {
 	s.release(held)
 }
 
-// Released returns when the leader has confirmed Release, and therefore delivers nothing more to the subscription.
-// It also returns when the link breaks: a leader does not deliver to an edge that it knows to be disconnected, and
-// the next link starts by reporting the release.
+// Released waits until the leader has confirmed Release and so stopped delivering to the subscription. It also returns when
+// the link breaks, because a leader does not deliver to an edge known to be disconnected, and the next link starts by
+// reporting the release.
 func (h *Subscription) Released(ctx context.Context) error {
 	a := h.s.a
 	for {
@@ -299,7 +299,7 @@ func (s *subscription) flush(requests []leader.Request) []leader.Request {
 		}
 	}
 	requests = s.flushCancel(requests)
-	if len(s.outcomes[leader.Unseen]) > 0 { // they are ready again at once, so they follow the cancellation
+	if len(s.outcomes[leader.Unseen]) > 0 { // send after the Cancel, because Unseen messages are redeliverable at once
 		requests = append(requests, s.newSettle(leader.Unseen))
 	}
 	if c := s.credit; c.Messages != 0 || c.Bytes != 0 {
@@ -324,7 +324,7 @@ func (s *subscription) newSettle(kind leader.Answer) leader.Settle {
 	return settle
 }
 
-// number gives a settlement the next number, and keeps it until it is committed. The caller holds a.mu.
+// number assigns the next number to a settlement and tracks the settlement until it commits. The caller holds a.mu.
 func (s *subscription) number(settle leader.Settle) leader.Settle {
 	s.a.number++
 	s.last, settle.Number = s.a.number, s.a.number
@@ -356,8 +356,8 @@ func (s *subscription) startRequest() leader.Request {
 	return leader.Subscribe{Sub: s.id, Queue: s.queue, Consumer: s.takeCredit()}
 }
 
-// takeCredit returns the consumer with its current credit, for a request that replaces the unsent credit. In that
-// request a negative message credit would mean unlimited, so it is left for the next Credit. The caller holds a.mu.
+// takeCredit returns the consumer with its current credit, for a request that supersedes any unsent credit. Negative message
+// credit would mean unlimited there, so it is deferred to the next Credit request. The caller holds a.mu.
 func (s *subscription) takeCredit() leader.Consumer {
 	s.clearPendingCredit()
 	c := s.consumer

@@ -98,7 +98,7 @@ func (r *consumerRig) leadOver(log leader.Log) {
 	})
 }
 
-// change lets another leader take over.
+// change simulates a leader change.
 func (r *consumerRig) change() {
 	r.stop()
 	time.Sleep(50 * time.Millisecond)
@@ -297,8 +297,8 @@ func TestRedeliveredUnseenMessageStaysWithItsConsumer(t *testing.T) {
 	})
 }
 
-// Releasing a consumer does not wait for the commit of an Unseen settlement whose link broke, because that is never
-// resent.
+// Releasing a consumer does not wait for an Unseen settlement to commit once the link has broken, because Unseen settlements
+// are never resent.
 func TestReleaseDoesNotWaitForALostUnseenSettlement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, log := newSlowRig(t)
@@ -323,7 +323,7 @@ func TestReleaseDoesNotWaitForALostUnseenSettlement(t *testing.T) {
 	})
 }
 
-// A leader may commit a failed delivery and stop before it responds. The next leader does not count it again.
+// A leader may commit a failed delivery and stop before responding. The next leader must not count the failure twice.
 func TestFailedDeliveryCountsOnceAcrossALeaderChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, log := newSlowRig(t)

@@ -12,7 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// abortTimeout is how long a coordinator tries to abort prepared parts. After that, they ask the primary themselves.
+// abortTimeout is how long a coordinator tries to abort prepared parts. After that, the participants query the primary for
+// the outcome.
 const abortTimeout = 2 * time.Second
 
 // Transaction is a set of publishes and settlements that take effect together or not at all.
@@ -28,9 +29,9 @@ type Settlement struct {
 	Ranges       []queue.Range
 }
 
-// Commit coordinates a transaction, and returns nil when all of it is applied. Its errors are *leader.TxAbortedError,
-// leader.ErrTxUnknown and leader.ErrTxUnfinished. After an abort, the subscriptions still hold their deliveries.
-// Commit takes at most Config.PublishTimeout, and the time for an abort. The cluster must be at level 3.
+// Commit coordinates a transaction and returns nil once it is fully applied. Otherwise it returns a *leader.TxAbortedError,
+// leader.ErrTxUnknown or leader.ErrTxUnfinished. After an abort, the subscriptions still hold their deliveries. Commit takes
+// at most Config.PublishTimeout plus the time to abort. It needs level 3.
 func (e *Edge) Commit(ctx context.Context, tx Transaction) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -151,7 +152,7 @@ func (e *Edge) beginPart(ctx context.Context, step queue.TxStep, id queue.TxID, 
 	return e.step(ctx, p.target, leader.TxRequest{Command: c, Messages: p.messages})
 }
 
-// prepare prepares a participant's part. Every failure is an abort, because the decision is not requested afterward.
+// prepare prepares a participant's part. Any failure is a definite abort, because the primary is then never asked to commit.
 func (e *Edge) prepare(ctx context.Context, id queue.TxID, p, primary *txPart) error {
 	result, err := e.beginPart(ctx, queue.TxPrepare, id, p, []queue.TxTarget{primary.target.tx()})
 	switch {

@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// maxFinished limits the finished transactions that wait to be reported to one primary. The primary finds out about
-// any others by itself.
+// maxFinished limits the finished transactions waiting to be reported to one primary. Beyond the limit, the primary has to
+// discover on its own that a transaction has finished.
 const maxFinished = 4096
 
 // coordinator numbers and counts this process's transactions. Its zero value is ready.
@@ -18,7 +18,7 @@ type coordinator struct {
 	mu    sync.Mutex
 	last  uint64
 	open  map[Target][]uint64 // by target: numbers of the running transactions, ascending
-	done  map[uint64][]uint64 // by group: the finished transactions whose decisions it still keeps
+	done  map[uint64][]uint64 // by group: finished transactions whose decisions the group still stores
 	stats TxStats
 }
 
@@ -27,8 +27,8 @@ type TxStats struct {
 	Commits uint64
 	Aborts  [queue.TxReasons]uint64 // by reason
 	Unknown uint64                  // commits that timed out with an unknown outcome
-	// ResolvedCommits and ResolvedAborts count the prepared parts that a leader on this node has resolved with their
-	// primary, because their coordinator was silent.
+	// ResolvedCommits and ResolvedAborts count the prepared parts that a leader on this node resolved by querying the
+	// primary, because the coordinator had gone silent.
 	ResolvedCommits, ResolvedAborts uint64
 }
 
@@ -53,7 +53,7 @@ func (c *coordinator) begin(parts []*txPart) uint64 {
 	return c.last
 }
 
-// end records that the coordinator sends no further step of a transaction.
+// end records that the coordinator will send no more requests for a transaction.
 func (c *coordinator) end(number uint64, parts []*txPart) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -76,7 +76,7 @@ func (c *coordinator) finished(primary Target, number uint64) {
 	}
 }
 
-// command builds a step of a running transaction for t. It also identifies the transactions that t may forget.
+// command builds the command for one transaction step on target t. It also lists the transactions that t may forget.
 func (c *coordinator) command(step queue.TxStep, id queue.TxID, t Target) queue.Tx {
 	c.mu.Lock()
 	defer c.mu.Unlock()

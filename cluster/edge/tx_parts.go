@@ -15,8 +15,8 @@ type heldDelivery struct {
 	s *subscription
 }
 
-// heldDeliveries adds the requeue counts to a transaction's settlements. It omits those of streams, which settle
-// nothing. A message that a subscription no longer holds was delivered twice, and the other delivery was settled.
+// heldDeliveries adds the requeue counts to a transaction's settlements, omitting stream settlements, which are no-ops. If a
+// subscription no longer holds a message, the message was delivered twice and the other delivery was settled.
 func heldDeliveries(settlements []Settlement) (held []heldDelivery, err error) {
 	for _, t := range settlements {
 		if s := t.Subscription.s; !s.reads() {
@@ -35,7 +35,7 @@ func (s *subscription) appendHeld(held []heldDelivery, t Settlement) ([]heldDeli
 	for _, r := range t.Ranges {
 		for seq := r.First; seq <= r.Last; seq++ {
 			returned, ok := s.unacked[seq]
-			if !ok && s.state != released { // otherwise the leader knows why, for example that the queue is gone
+			if !ok && s.state != released { // if s is released, the leader reports the reason, such as a deleted queue
 				return nil, aborted(queue.TxRedelivered, s.queue)
 			}
 			if len(held) == first || held[len(held)-1].Returned != returned {
@@ -52,8 +52,8 @@ func (s *subscription) appendHeld(held []heldDelivery, t Settlement) ([]heldDeli
 	return held, nil
 }
 
-// forget removes committed deliveries from their subscription. A requeued message may already be there again, with a
-// higher requeue count.
+// forget removes committed deliveries from their subscription. A requeued message may already have been redelivered to the
+// subscription, with a higher requeue count.
 func (h heldDelivery) forget() {
 	s := h.s
 	s.a.mu.Lock()
@@ -125,8 +125,8 @@ func (e *Edge) locate(id queue.ID) (Target, bool) {
 	return t, ok && !e.homeGone(t)
 }
 
-// split divides a transaction into parts, with the primary's first. It fails if a queue was deleted since a message
-// was routed to it, because the commit would remove the transaction's input and store no output.
+// split divides a transaction into parts, with the primary's part first. It fails if a destination queue was deleted after
+// routing, because the commit would then settle the consumed messages without storing the published ones.
 func (e *Edge) split(messages []queue.Routed, held []heldDelivery) ([]*txPart, error) {
 	var parts txParts
 	for _, h := range held {
@@ -168,8 +168,9 @@ func (e *Edge) split(messages []queue.Routed, held []heldDelivery) ([]*txPart, e
 	return e.primaryFirst(parts), nil
 }
 
-// primaryFirst moves the replicated part with the most bytes to the front: the primary's messages are written once,
-// and the others twice. If all parts are transient, it adds an empty one, so that the decision survives their nodes.
+// primaryFirst makes the largest replicated part the primary by moving it to the front, because the primary's messages are
+// written once and all others twice. If all parts are transient, it adds an empty replicated part, so that the commit
+// decision survives node failures.
 func (e *Edge) primaryFirst(parts []*txPart) []*txPart {
 	weight := func(p *txPart) int {
 		if p.target.Group == 0 {

@@ -47,8 +47,8 @@ func (e *Edge) step(ctx context.Context, t Target, r leader.TxRequest) (queue.Tx
 	}
 }
 
-// stepAt sends a step to one node. It has no timeout, because a large transaction or a slow disk can take long.
-// It ends when another node is known to lead, since a node that failed silently never responds.
+// stepAt sends a step to one node. There is no timeout, because a large transaction or a slow disk can take a long time. The
+// call is instead canceled when another node becomes leader, since a silently failed node never responds.
 func (e *Edge) stepAt(ctx context.Context, t Target, node string, r leader.TxRequest) (queue.TxResult, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -77,7 +77,7 @@ func (e *Edge) sendStep(ctx context.Context, node string, r *pb.TransactionStepR
 	return pb.NewTransactionsClient(conn).Step(ctx, r)
 }
 
-// repeat calls f after each interval until ctx ends. Before the first call it costs only a timer, which stop releases.
+// repeat calls f periodically until ctx is done. Until the first call, it uses only a timer, which stop() releases.
 func repeat(ctx context.Context, interval time.Duration, f func()) (stop func() bool) {
 	return time.AfterFunc(interval, func() {
 		ticker := time.NewTicker(interval)
@@ -92,8 +92,8 @@ func repeat(ctx context.Context, interval time.Duration, f func()) (stop func() 
 	}).Stop
 }
 
-// keepPrepared tells a participant that the transaction's coordinator is running. If that fails repeatedly, the
-// participant aborts the transaction, and Commit starts it again.
+// keepPrepared sends a participant a keepalive from the coordinator. If keepalives fail repeatedly, the participant aborts
+// the transaction, and Commit retries the transaction.
 func (e *Edge) keepPrepared(ctx context.Context, t Target, id queue.TxID) {
 	ctx, cancel := context.WithTimeout(ctx, leader.KeepPreparedInterval)
 	defer cancel()
@@ -114,7 +114,7 @@ func (e *Edge) keepPrepared(ctx context.Context, t Target, id queue.TxID) {
 	}
 }
 
-// Resolve implements leader.TxPeers. A decision that was in transient queues is lost with their node.
+// Resolve implements leader.TxPeers. A commit decision stored in a transient log is lost if that log's node fails.
 func (e *Edge) Resolve(ctx context.Context, primary queue.TxTarget, id queue.TxID) (committed bool, err error) {
 	abort := queue.Tx{Step: queue.TxAbort, ID: id, Refusal: queue.TxRefusal{Reason: queue.TxTimedOut}}
 	result, err := e.step(ctx, fromTxTarget(primary), leader.TxRequest{Command: abort})
@@ -131,7 +131,7 @@ func (e *Edge) Finish(ctx context.Context, participant queue.TxTarget, id queue.
 	return e.finishPart(ctx, fromTxTarget(participant), queue.Tx{Step: queue.TxFinish, ID: id})
 }
 
-// finishPart applies a TxFinish. A part in transient queues whose node is gone needs none.
+// finishPart applies a TxFinish. There is nothing to finish if the part was on a home node that is gone.
 func (e *Edge) finishPart(ctx context.Context, t Target, finish queue.Tx) error {
 	result, err := e.step(ctx, t, leader.TxRequest{Command: finish})
 	switch {

@@ -18,17 +18,17 @@ import (
 	"github.com/warrenmq/warren/broker/transient"
 )
 
-// txFault is what happens to one step of a transaction on its way through a log.
+// txFault is a fault injected into one step of a transaction.
 type txFault int
 
 const (
 	noFault          txFault = iota
 	stepLost                 // the leader fails before the step is applied
-	replyLost                // the leader fails after it
+	replyLost                // the leader fails after the step is applied
 	crashBefore              // the coordinator fails, and the step is lost
 	crashAfter               // the coordinator fails, and the step is applied
 	crashAndLateStep         // the coordinator fails, and the step is applied after the participants have given up
-	slowStep                 // the step takes much longer than participants wait for a failed coordinator
+	slowStep                 // the step far exceeds the participants' coordinator timeout
 	txFaults
 )
 
@@ -61,7 +61,7 @@ type txGroup struct {
 	*transient.Log
 	local
 	rig   *txRig
-	order chan struct{} // held while a batch is on its way
+	order chan struct{} // semaphore held while a batch is in flight
 }
 
 func (r *txRig) Engine(group uint64) (*leader.Engine, uint64, bool) {
@@ -178,7 +178,7 @@ func (g *txGroup) Propose(batch []byte, done func([]queue.Answer, error)) {
 		done(nil, errShaken)
 	case replyLost:
 		g.Log.Propose(batch, func([]queue.Answer, error) { done(nil, errShaken) })
-	case slowStep, crashAndLateStep: // other entries overtake it, which a real log would not even allow
+	case slowStep, crashAndLateStep: // let other entries overtake the step, which a real log would not allow
 		g.order <- struct{}{}
 		r.running.Go(func() {
 			time.Sleep(8 * time.Second)
@@ -227,7 +227,7 @@ func (r *txRig) want(id queue.ID, bodies ...string) {
 	}
 }
 
-// leftovers counts what transactions have left in the logs.
+// leftovers counts the transaction state that remains in the logs.
 func (r *txRig) leftovers() (prepared, decisions, records int) {
 	for _, g := range r.groups {
 		g.Locked(func(s *queue.State) {
@@ -442,7 +442,7 @@ func TestACommitToADeletedQueueKeepsItsInput(t *testing.T) {
 		tx, _ := r.take(r.edge(), leader.Ack, txLeft, txDeleted)
 		wantAbort(t, r.edge().Commit(r.ctx, tx), queue.TxQueueDeleted)
 
-		// The group has removed the queue, and the coordinator's definitions still have it.
+		// The group has removed the queue, but the coordinator's definitions still list it.
 		must(t, r.peers.Revise(r.ctx, queue.Revise{Queue: txRight, Revision: 1, Settings: queue.Settings{Name: "level 4"}}))
 		must(t, r.peers.ForgetQueue(r.ctx, txRight, Target{Group: uint64(txRight / 10)}))
 		tx.Messages = []queue.Routed{routed("a", txLeft, txRight)}

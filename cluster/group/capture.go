@@ -17,7 +17,7 @@ import (
 const (
 	// capturePoll is how often a capture checks a condition that it waits for. Polling keeps the cost out of Apply.
 	capturePoll = 2 * time.Millisecond
-	// queuesPerLock is how many queues are captured while no entry is applied.
+	// queuesPerLock is the number of queues copied per acquisition of the state lock, which blocks Apply.
 	queuesPerLock = 1024
 	// maxRecordedDeadLetters bounds the memory of a capture between its start and its cut, to 32 MiB.
 	maxRecordedDeadLetters = 256 << 10
@@ -29,8 +29,8 @@ var (
 	errChanged        = errors.New("the group did not stay paused, because its leader changed or the cluster was too slow")
 )
 
-// ReadIndex returns an index that covers every entry that was committed before the call. It fails unless this replica
-// leads the group. A follower may not know yet that the index is committed; forFollower makes the leader tell it now.
+// ReadIndex returns an index that covers every entry committed before the call. It fails unless this replica is the leader.
+// If forFollower is set, the leader also sends the commit index to its followers immediately.
 func (g *Group) ReadIndex(ctx context.Context, forFollower bool) (uint64, error) {
 	if err := g.barrier(ctx); err != nil {
 		return 0, err
@@ -89,18 +89,18 @@ func (g *Group) await(ctx context.Context, condition func() bool) error {
 	}
 }
 
-// Capture copies queues of a replica for a backup, and keeps their messages readable until Release. It changes no
-// replicated state.
+// Capture copies a replica's queues for a backup, and keeps their messages readable until Release. It changes no replicated
+// state.
 //
-// A consistent cut starts it without queues, and calls Mark, Copy and UnchangedThrough. Otherwise it records the dead
-// letters that leave its queues between its start and Cut. Their target may be in a group that is cut a moment
-// earlier, so they would otherwise be in neither queue's copy.
+// For a consistent cut, start the capture with no queues and call Mark, Copy and UnchangedThrough. A capture started with
+// queues records the dead letters that leave those queues before Cut. The target queue's group may be cut slightly earlier,
+// so these dead letters would otherwise be missing from both copies.
 type Capture struct {
 	group *Group
 	hold  *log.Hold
 
 	// The remaining fields are guarded by the state's lock.
-	state     *queue.State                    // a restored snapshot replaces it, and skips entries
+	state     *queue.State                    // restoring a snapshot replaces the state and skips entries
 	waiting   map[queue.ID][]queue.DeadLetter // the queues that are not cut yet
 	recorded  int
 	changedAt uint64 // the first entry that was applied after Mark, or 0
@@ -218,7 +218,7 @@ func (c *Capture) Payload(index uint64) ([]byte, error) {
 		payload, err = c.hold.Payload(index)
 	}
 	select {
-	case <-c.group.closed: // its log may have been replaced since, and the index may name another entry
+	case <-c.group.closed: // the group's log may have been replaced, so the index may refer to another entry
 		return nil, errReplicaStopped
 	default:
 		return payload, err

@@ -95,7 +95,7 @@ func TestUnreadableEndOfTheLogIsRepairedByTheOthers(t *testing.T) {
 	})
 }
 
-// Data that the log lost before a group was created cannot belong to that group, even though its owner is unknown.
+// Log data that was lost before a group was created cannot belong to that group, even if the data's owner is unknown.
 func TestNewGroupStartsDespiteEarlierLogCorruption(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -124,7 +124,7 @@ func TestNewGroupStartsDespiteEarlierLogCorruption(t *testing.T) {
 	})
 }
 
-// If the votes were lost too, a group cannot be assumed to be new: all its entries may have been in the lost data.
+// If the Raft hard state was also lost, a group cannot be assumed to be new: all its entries may have been lost.
 func TestPossiblyLostGroupIsNotBootstrappedAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -45,7 +45,7 @@ func startWithSlowDisks(t *testing.T) (disks *slowDisks, a *process, followers [
 	return disks, a, without(ps, a)
 }
 
-// The times are virtual, so they count the syncs that a commit waits for.
+// Time is virtual, so the elapsed time shows how many sequential syncs a commit waits for.
 func TestLeaderAndFollowersSyncAnEntryConcurrently(t *testing.T) {
 	const unit = time.Millisecond
 	for name, c := range map[string]struct{ leader, first, second, commit time.Duration }{
@@ -93,7 +93,7 @@ func TestAnEntryThatOnlyFollowersStoredIsNotCommittedByItsLeader(t *testing.T) {
 	})
 }
 
-// The proposer must learn that the outcome is unknown, and the old leader must get the entry from the next one.
+// The proposer must learn that the outcome is unknown, and the old leader must get the entry from the new leader.
 func TestAnEntryThatTheLeaderFailedToStoreLeavesReplicasEqual(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)

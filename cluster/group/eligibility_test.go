@@ -138,7 +138,7 @@ func TestAForgottenMemberIsRemovedFirst(t *testing.T) {
 	})
 }
 
-// The target may have been chosen before one of its nodes was known to be dead.
+// The target replica set may have been chosen before one of its nodes was known to be dead.
 func TestVoterStaysIfTheOthersLackAMajority(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)

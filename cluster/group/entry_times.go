@@ -9,15 +9,15 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// entryTimes replaces the system time, which hashicorp/raft puts on a leader's new entries, with the cluster time.
-// Raft applies and replicates an entry only after it has passed it to the store, so all replicas see the same time.
-// Only Raft's main loop uses it.
+// entryTimes stamps a leader's new entries with the cluster time, replacing the system time set by hashicorp/raft. Raft
+// passes each entry to the store before applying or replicating it, so all replicas see the same time. Only Raft's main loop
+// uses entryTimes.
 type entryTimes struct {
 	ledTerm uint64 // the latest term in which this replica stored entries as the leader
 }
 
-// stamp leaves the entries of other leaders unchanged. It goes by the term, because a shutdown changes Raft's state
-// while the main loop may still be storing proposals.
+// stamp sets the time on the entries that this replica created as leader. It identifies them by term, because a shutdown
+// changes Raft's state while the main loop may still be storing proposals.
 func (t *entryTimes) stamp(r *raft.Raft, clock leader.TimeSource, entries []*raft.Log) {
 	term := r.CurrentTerm()
 	if r.State() == raft.Leader {

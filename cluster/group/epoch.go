@@ -47,8 +47,8 @@ func (h *Host) isStale(id uint64, stable raft.StableStore) (epoch Life, yes bool
 	return epoch, number < epoch.Number, err
 }
 
-// admit checks whether a replica may be opened in the current epoch. A replica with data from an earlier epoch may
-// not, unless it is the recovery source. begins means that the epoch starts with this replica.
+// admit checks whether a replica may be opened in the current recovery epoch. A replica with data from an earlier epoch is
+// refused unless it is the recovery source. The begins result is true if this replica starts the epoch.
 func (h *Host) admit(id uint64, stable raft.StableStore) (epoch Life, begins bool, err error) {
 	epoch, stale, err := h.isStale(id, stable)
 	if err != nil || !stale {
@@ -71,7 +71,7 @@ func (h *Host) admit(id uint64, stable raft.StableStore) (epoch Life, begins boo
 	return epoch, false, h.enterEpoch(stable, epoch)
 }
 
-// enterEpoch records that a replica belongs to an epoch. It no longer votes for candidates from earlier epochs.
+// enterEpoch records a replica's recovery epoch. The replica then stops voting for candidates from earlier epochs.
 func (h *Host) enterEpoch(stable raft.StableStore, epoch Life) error {
 	if err := stable.SetUint64(keyTerm, peer.FirstTerm(epoch.Number)); err != nil {
 		return err
@@ -79,8 +79,7 @@ func (h *Host) enterEpoch(stable raft.StableStore, epoch Life) error {
 	return stable.SetUint64(keyEpoch, epoch.Number)
 }
 
-// beginEpoch starts an epoch with this replica's data. If the node crashes partway, it is repeated, which is
-// harmless.
+// beginEpoch starts a recovery epoch from this replica's data. It is safe to repeat after a crash.
 func (g *Group) beginEpoch(epoch Life, snapshots raft.SnapshotStore) error {
 	last, err := g.entries.LastIndex()
 	if err != nil {
@@ -116,11 +115,11 @@ func (g *Group) beginEpoch(epoch Life, snapshots raft.SnapshotStore) error {
 	return g.host.enterEpoch(g.stable, epoch)
 }
 
-// lostSettled is the index of an entry that will never arrive, because it was lost with the other replicas. That
-// entry settled messages whose bodies this replica has compacted, or never received with a snapshot.
+// lostSettled is a placeholder index for settlement entries that were lost with the other replicas and will never arrive.
+// They settled messages whose bodies this replica has compacted, or never received with a snapshot.
 const lostSettled = math.MaxInt64
 
-// settleLost repeats the effect of those lost entries, when the recovery source first becomes leader.
+// settleLost redoes the lost settlements (see lostSettled) when the recovery source first becomes leader.
 func (g *Group) settleLost(ctx context.Context) error {
 	by, err := storedNumber(g.stable, keySettledBy)
 	if err != nil || by != lostSettled {

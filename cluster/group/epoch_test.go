@@ -120,8 +120,8 @@ func TestCorruptReplicaDuringForcedRecovery(t *testing.T) {
 	})
 }
 
-// No replica discards its data before the recovery source has started the new epoch. If it never does, the group can be
-// recovered from another replica.
+// No replica discards its data before the recovery source has started the new epoch. If the source never starts it, the group
+// can be recovered from another replica.
 func TestRecoverySourceThatNeverStartsCanBeReplaced(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -37,10 +37,10 @@ type fsm struct {
 	captures []*Capture // captures that have not copied their queues yet; guarded by mu
 }
 
-// awaited lists the entries that have unsettled messages according to a restored snapshot, but no body. Entries
-// after the snapshot settled them, and they were compacted on the node that sent the snapshot, or on this node
-// before a restart. No message is read before those entries are applied: only a leader reads, and a leader has
-// applied everything that was ever committed.
+// awaited lists the entries whose bodies are missing although a restored snapshot shows their messages as unsettled. The
+// messages were settled after the snapshot and then compacted, either by the snapshot's sender or by this node before a
+// restart. The missing bodies are never read, because only a leader reads messages, and a leader has applied all committed
+// entries, including those settlements.
 type awaited struct {
 	settledBy uint64   // no live body may be missing once this entry is applied
 	entries   []uint64 // ascending
@@ -164,9 +164,8 @@ func (f *fsm) complete() error {
 	return nil
 }
 
-// settleBodiless returns commands that settle the messages without a body: those of missing entries, and those
-// omitted from a snapshot payload. It reads each of these entries, so that corruption is not mistaken for
-// settlement.
+// settleBodiless returns commands that settle the messages that have no body, because their entry is missing or a snapshot
+// payload omitted them. It reads each affected entry, so that corruption is not mistaken for settlement.
 func (f *fsm) settleBodiless(ctx context.Context) ([]queue.Command, error) {
 	f.mu.Lock()
 	last, awaited := f.last, f.awaited.entries
@@ -300,8 +299,7 @@ func (f *fsm) restore(r io.Reader) error {
 	return f.checkAwaited()
 }
 
-// awaitSettlement records that a restored state may count messages whose entries are missing, until it has applied
-// the log up to settledBy.
+// awaitSettlement records that a restored state may refer to missing entries until the log has been applied up to settledBy.
 func (f *fsm) awaitSettlement(settledBy uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

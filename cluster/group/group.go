@@ -23,7 +23,7 @@ const (
 	maxProposals = 4096
 	// proposeTimeout limits the wait for Raft to accept a batch.
 	proposeTimeout = 10 * time.Second
-	// barrierTimeout is the timeout of the barrier with which a new leader waits for its log to be applied.
+	// barrierTimeout limits a new leader's wait for the Raft barrier that ensures its log is applied.
 	barrierTimeout = 10 * time.Second
 	// responseTimeout is how long a stopping replica waits for Raft's last responses before it closes its transport.
 	responseTimeout = 15 * time.Second
@@ -58,7 +58,7 @@ type Group struct {
 	latency  atomic.Int64 // latency of the last applied batch that this node proposed
 	ledSince atomic.Int64 // Unix nanoseconds; 0 if this node is not the leader
 
-	leadership    atomic.Pointer[leadership] // the latest; nil before the first
+	leadership    atomic.Pointer[leadership] // most recent period as leader; nil if this replica has never led
 	steppedDownIn atomic.Uint64              // the last term in which stepDown was called
 
 	reader queue.MessageReader
@@ -339,8 +339,8 @@ func (g *Group) lead(ctx context.Context) {
 
 // stop transfers leadership if this node has it, takes a final snapshot, and shuts Raft down.
 func (g *Group) stop() error {
-	// Cut the replica off if Raft's pending calls take too long. They could otherwise wait forever, for followers that
-	// still accept this leader or for an entry that cannot be read.
+	// Disconnect the replica if pending Raft calls take too long. The calls could otherwise block forever, waiting for an
+	// unreadable entry or for followers that still accept this leader.
 	defer time.AfterFunc(responseTimeout, func() {
 		g.isCutOff.Store(true)
 		g.closeTransport()

@@ -175,8 +175,8 @@ func TestKillingAllReplicasLosesNothing(t *testing.T) {
 	})
 }
 
-// A dead-lettered message has left its queue. Until its target has stored it, it must survive any failure of the
-// replicas.
+// A dead-lettered message has left its source queue, but must survive any replica failure until the target queue has stored
+// it.
 func TestDeadLettersSurviveKillingAllReplicas(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)

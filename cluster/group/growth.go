@@ -13,8 +13,8 @@ import (
 type growth struct {
 	limits SnapshotLimits
 	due    chan struct{} // signals that a snapshot is due
-	// cut is called after each snapshot. Entries up to index need not be kept for lagging followers. Entries up to
-	// atLeast must not be kept for any follower. 0 means that all are kept.
+	// cut is called after each snapshot. Entries up to index may be dropped even if a follower lags. Entries up to atLeast
+	// must be dropped regardless of followers. A value of 0 keeps all entries.
 	cut func(index, atLeast uint64)
 
 	mu               sync.Mutex
@@ -25,11 +25,11 @@ type growth struct {
 	marks            []mark    // sampled positions, ascending
 	idleCheckPending bool      // checkIdle is scheduled
 	empty            bool      // the state has no messages
-	idleAt           mark      // where the group was last found idle with an unneeded log
+	idleAt           mark      // position at which the group was last idle with logUnneeded true
 	cleared          int64     // value of end.bytes when the whole log was last released
 }
 
-// mark is a log position, with the entries and bytes applied between startup and that position.
+// mark is a log position, plus the number of entries and bytes applied from startup to that position.
 type mark struct {
 	index   uint64
 	bytes   int64
@@ -79,9 +79,8 @@ func (g *growth) checkDue(empty bool) {
 // signal reports that a snapshot is due.
 func (g *growth) signal() { wait.Signal(g.due) }
 
-// scheduleIdleCheck makes sure that an idle group releases its log, because publishers may be blocked on exactly
-// that disk space. A log smaller than the part that is always retained is not worth a snapshot. The caller holds
-// mu.
+// scheduleIdleCheck ensures that an idle group releases its log, because publishers may be blocked waiting for that disk
+// space. It skips logs below the size that is always retained, which are not worth a snapshot. The caller holds mu.
 func (g *growth) scheduleIdleCheck() {
 	worth := g.end.bytes-g.last.bytes >= max(g.limits.Trailing, int64(g.size)) || g.logUnneeded()
 	if g.idleCheckPending || !worth {
@@ -92,13 +91,13 @@ func (g *growth) scheduleIdleCheck() {
 	time.AfterFunc(idleTime, func() { g.checkIdle(entries) })
 }
 
-// logUnneeded reports whether a lagging follower is better served by a snapshot than by the log: the snapshot has
-// no payload and is smaller. The caller holds mu.
+// logUnneeded reports whether a lagging follower should catch up from a snapshot instead of the log. That is so when the
+// snapshot has no message payload and is smaller than the log. The caller holds mu.
 func (g *growth) logUnneeded() bool {
 	return g.empty && g.end.bytes-g.cleared >= max(g.limits.TrailingEmpty, int64(g.size))
 }
 
-// checkIdle requests a snapshot if nothing was applied since the entry count had the given value.
+// checkIdle requests a snapshot if the group has stayed idle, so that its applied entry count still equals entries.
 func (g *growth) checkIdle(entries uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -151,8 +150,8 @@ func (g *growth) snapshot() (index uint64, bytes int, at time.Time) {
 	return g.last.index, g.size, g.takenAt
 }
 
-// before returns the last marked index that is at least bytes before the end, or 0 if there is none. The caller holds
-// mu.
+// before returns the index of the last mark that lies at least the given number of bytes before the end of the log, or 0 if
+// there is none. The caller holds mu.
 func (g *growth) before(bytes int64) uint64 {
 	n := sort.Search(len(g.marks), func(i int) bool { return g.end.bytes-g.marks[i].bytes < bytes })
 	if n == 0 {

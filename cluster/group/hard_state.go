@@ -11,13 +11,12 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 )
 
-// VotesLost re-creates the hard state (term and vote) of a replica after this node has lost it. A sole voter
-// continues, because no other replica can lead. Any other replica is discarded and resynchronized like a corrupt
-// one.
+// VotesLost re-creates a replica's lost hard state (term and vote). A sole voter keeps running, because no other replica can
+// lead. Any other replica is discarded and resynchronized as if it were corrupt.
 //
-// The replica may already have voted in later terms, and may vote in them again. That is safe. By the time it
-// rejoins, a majority of the others has the entry that removed it. None of them votes for a candidate without that
-// entry, and only such a candidate could have received its first vote.
+// The replica may vote again in a term in which it has already voted. This is safe: by the time it rejoins, a majority of the
+// other replicas have the entry that removed it from the group. They reject any candidate without that entry, and the
+// forgotten vote can only have gone to such a candidate.
 func VotesLost(self string, stable raft.StableStore, entries Entries, snapshots raft.SnapshotStore) error {
 	term, servers, err := stored(entries, snapshots)
 	if err != nil && !errors.Is(err, log.ErrCorrupt) {

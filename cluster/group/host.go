@@ -76,21 +76,21 @@ type Config struct {
 	// Lead runs while this node leads a group: the log is applied up to the
 	// start of term. It must return soon after ctx ends.
 	Lead func(ctx context.Context, g *Group, term uint64)
-	// Resign is called before a leadership transfer. Whatever it has logged by the time it returns reaches the next
-	// leader. stay is called if this node remains the leader. Resign may be nil.
+	// Resign, if set, is called before a leadership transfer. Entries logged before Resign returns reach the next leader. The
+	// returned function is called if this node remains the leader.
 	Resign func(ctx context.Context, group uint64) (stay func())
-	// Life returns a group's current recovery epoch, and Queues the queues defined in the group. Without them, every
-	// group stays in epoch 0.
+	// Life returns a group's current recovery epoch, and Queues returns the queues defined in the group. If these callbacks
+	// are nil, every group stays in epoch 0.
 	Life   func(group uint64) Life
 	Queues func(group uint64) []queue.ID
 	// Applied is called with the queues that an entry changed. It must not block.
 	Applied func(group uint64, touched []queue.ID)
-	// Replicas lists the nodes that may lead a group. Expel asks one of them to remove this node from the voters.
-	// Without them, a corrupt replica stays closed.
+	// Replicas lists the nodes that may lead a group. Expel asks one of those nodes to remove this node from the voters. If
+	// these callbacks are nil, a corrupt replica stays closed.
 	Replicas func(group uint64) []string
 	Expel    func(ctx context.Context, serverID string, group uint64) error
-	// Conn connects to another node, whose Host is registered there. Without it, corrupt records are not repaired,
-	// and a corrupt replica cannot be a recovery source.
+	// Conn returns a connection to another node's Host service. If Conn is nil, corrupt records are not repaired, and a
+	// corrupt replica cannot be a recovery source.
 	Conn func(serverID string) (*grpc.ClientConn, error)
 	// Wipe deletes a group's log and snapshots, but not its votes and terms.
 	Wipe func(group uint64) error
@@ -136,7 +136,7 @@ type Host struct {
 	mu         sync.Mutex
 	groups     map[uint64]*Group
 	opening    map[uint64]*Group        // groups being opened or reopened; the value is nil until the replica exists
-	opened     sync.Cond                // signaled when a group leaves opening; uses mu
+	opened     sync.Cond                // signaled when a group is removed from the opening map; uses mu
 	discarding map[uint64]*discardState // replicas that are being discarded
 	gone       map[uint64]bool          // groups that have no data on this node
 	tooNew     map[uint64]error         // replicas whose data requires a newer version
@@ -146,7 +146,7 @@ type Host struct {
 	running    sync.WaitGroup
 	moving     sync.Mutex // serializes leadership transfers
 
-	ineligible bool // for leadership; set by Yield, guarded by mu
+	ineligible bool // this node refuses leadership; set by Yield, guarded by mu
 
 	failed  chan error // the error that stops Run
 	failing atomic.Bool
@@ -281,9 +281,9 @@ func (h *Host) Leader(id uint64) (serverID string, hosted bool) {
 	return g.Leader(), true
 }
 
-// Ensure opens a group on this node, unless it is open. A replica without state starts with the configuration
-// initial if this node is in it, and otherwise waits for the leader to add it. A corrupt replica is discarded and
-// resynchronized. A replica from an earlier recovery epoch is reopened in the current one.
+// Ensure opens a group on this node if it is not already open. A new replica bootstraps with the initial members if they
+// include this node, and otherwise waits for the leader to add it. A corrupt replica is discarded and resynchronized. A
+// replica from an earlier recovery epoch is reopened in the current epoch.
 func (h *Host) Ensure(id uint64, initial []string) error {
 	if g, open := h.Group(id); open && !g.Lives() {
 		h.reopen(g, "the queue group was force-recovered")
@@ -303,7 +303,7 @@ func (h *Host) Ensure(id uint64, initial []string) error {
 	}
 	delete(h.gone, id)
 	h.opening[id] = nil
-	h.running.Add(1) // Run must not return while this call has a Raft instance, because the stores are closed then
+	h.running.Add(1) // keep Run from returning, and the stores from closing, while this call uses Raft
 	defer h.running.Done()
 	h.mu.Unlock()
 	g, err := h.open(id, initial) // reads the disk
@@ -333,7 +333,7 @@ func (h *Host) Ensure(id uint64, initial []string) error {
 		h.mu.Unlock()
 		return errors.Join(h.ctx.Err(), g.stop())
 	}
-	if err := h.tooNew[id]; err != nil { // it reached data of a newer version while it was opening
+	if err := h.tooNew[id]; err != nil { // the replica found data from a newer version while opening
 		h.mu.Unlock()
 		return errors.Join(err, g.stop())
 	}
@@ -478,9 +478,9 @@ func (h *Host) open(id uint64, initial []string) (*Group, error) {
 	return g, nil
 }
 
-// clearUnusedGroup clears the corruption mark of a group that is new on this node. Corruption that cannot be
-// attributed marks every group, but a group without a term had no entries to lose. Without this, no new group
-// could start once such corruption has occurred on a majority of nodes.
+// clearUnusedGroup clears the corruption mark of a group that is new on this node. Corruption that cannot be traced to one
+// group marks all groups, but a group with no stored term had no entries to lose. If the mark stayed, no new group could
+// start after such corruption on a majority of nodes.
 func (h *Host) clearUnusedGroup(id uint64, entries Entries, stable raft.StableStore) error {
 	if _, err := entries.LastIndex(); !errors.Is(err, log.ErrCorrupt) || (h.cfg.Forgot != nil && h.cfg.Forgot(id)) {
 		return nil // any other error surfaces when the log is used

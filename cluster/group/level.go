@@ -5,9 +5,9 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// raiseFor proposes the level that a batch needs, unless the group has reached it. A publisher may learn of a new
-// cluster level before the group's leader does. The Level entry then precedes the batch in the log, so a replica that
-// runs an older binary stops there and never reads the batch.
+// raiseFor proposes a Level entry if a batch needs a higher level than the group has. This can happen when a publisher learns
+// of a new cluster level before the group's leader does. The Level entry precedes the batch in the log, so a replica running
+// an older binary halts before it reads the batch.
 func (g *Group) raiseFor(commands []queue.Command) {
 	needed := queue.LevelFor(commands)
 	if needed <= max(g.level.Load(), level.First) {

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// loss asks the leader to remove the messages of an entry that is corrupt on every replica.
+// loss is a request for the leader to remove the messages of an entry that is corrupt on every replica.
 type loss struct {
 	index uint64
 	done  chan error
@@ -58,7 +58,7 @@ func (g *Group) serve(ctx context.Context, term uint64) {
 	}
 }
 
-// lose removes the messages of an entry from all queues, and logs which they were.
+// lose removes an entry's messages from all queues and logs which messages were lost.
 func (g *Group) lose(ctx context.Context, index uint64) error {
 	for g.barrier(ctx) != nil { // the stopped engine's proposals must be applied before the next engine starts
 		if !wait.Sleep(ctx, barrierPause) {
@@ -76,7 +76,7 @@ func (g *Group) lose(ctx context.Context, index uint64) error {
 	if len(commands) == 0 {
 		return nil
 	}
-	// Log the loss first, because the removal may commit even if this node never learns of it.
+	// Report the loss first, because the removal may commit without this node ever seeing the result.
 	for _, attrs := range reports {
 		g.logger.Error("messages lost: their log entry is corrupt on every replica", append(attrs, "index", index)...)
 	}

@@ -18,13 +18,13 @@ import (
 const (
 	// rebalanceInterval is how often a leader checks whether another node should lead.
 	rebalanceInterval = 3 * time.Second
-	// movingPause is how soon it checks again while another group's leadership is being transferred.
+	// movingPause is the delay before retrying a rebalance that was blocked by another group's leadership transfer.
 	movingPause = 100 * time.Millisecond
 	// settleTime is the minimum time that a node stays leader before rebalancing.
 	settleTime = 5 * time.Second
 	// freshTime is how recently a follower must have responded to count as healthy.
 	freshTime = time.Second
-	// caughtUp is how many entries behind still counts as caught up.
+	// caughtUp is the maximum lag, in entries, at which a follower counts as caught up.
 	caughtUp = 64
 	// changeTimeout bounds one change of a group's configuration.
 	changeTimeout = 10 * time.Second
@@ -84,8 +84,8 @@ func (g *Group) requestTransfer(to string) {
 	}
 }
 
-// transferCandidates returns the targets for a transfer toward the preferred node: that node itself, or other
-// followers, which can retry the transfer in a term of their own.
+// transferCandidates returns the nodes to try when moving leadership to the preferred node. It returns either the preferred
+// node itself, or other followers that can retry the transfer once they are leader.
 func (g *Group) transferCandidates(preferred string) []string {
 	term := g.raft.CurrentTerm()
 	if g.transfers.mayTry(term, preferred) || g.transfers.refused(term, preferred) {
@@ -148,7 +148,7 @@ func (g *Group) Move(ctx context.Context, target, gone []string) error {
 	g.learners.seen(s.Term, s.Learners)
 	for _, id := range slices.Concat(s.Learners, s.Replicas) {
 		if slices.Contains(gone, id) && id != g.host.cfg.Self {
-			return g.remove(id) // safe, because it will never vote again
+			return g.remove(id) // safe, because the member will never vote again
 		}
 	}
 	waits := false
@@ -191,16 +191,16 @@ func (g *Group) responsive(id string) bool {
 	return id == g.host.cfg.Self || time.Since(at) < freshTime
 }
 
-// voterRemoval is a voter whose removal is pending, and since when. It is owned by the caller of Move.
+// voterRemoval records which voter is pending removal and when the wait began. It is owned by the caller of Move.
 type voterRemoval struct {
 	id    string
 	term  uint64
 	since time.Time
 }
 
-// hasMajorityWithout reports whether a majority of the other voters have responded recently, and since the removal
-// became pending. The voter loses its vote as soon as the change is appended. If the others cannot commit that
-// change, no leader can be elected until they can.
+// hasMajorityWithout reports whether a majority of the voters other than id have responded both recently and since id's
+// removal became pending. A removed voter loses its vote as soon as the change is appended, so no leader can be elected until
+// the remaining voters can form a majority.
 func (g *Group) hasMajorityWithout(id string, s *Status) bool {
 	if g.pendingRemoval.id != id || g.pendingRemoval.term != s.Term {
 		g.pendingRemoval = voterRemoval{id, s.Term, time.Now()}

@@ -44,7 +44,7 @@ func TestDeposedLeaderWithALongTailFollows(t *testing.T) {
 	}
 }
 
-// deposed lets a partitioned leader with a long uncommitted tail return. It reports whether the replica was reopened,
+// deposed reconnects a partitioned leader that has a long uncommitted log tail. It reports whether the replica was reopened,
 // which happens if the snapshot arrives before any entry truncates the tail.
 func deposed(t *testing.T) (wasReopened bool) {
 	t.Helper()

@@ -10,18 +10,18 @@ import (
 // MaxPause is the longest time for which a backup can delay a group's decisions or proposals.
 const MaxPause = 3 * time.Second
 
-// Pauses lets backups delay the work of a group's leader. A pause is not replicated and can end early, so a backup
-// must verify that it lasted (Capture.UnchangedThrough). To clients it looks like one slow disk write.
+// Pauses lets backups pause a group's leader. A pause is not replicated and can end early, so a backup must verify with
+// Capture.UnchangedThrough that the pause held. To clients, a pause looks like one slow disk write.
 type Pauses struct {
 	group *Group
 
 	// The remaining fields are guarded by group.proposing.
 	decisions, proposals pause
 	delayed              []delayedProposal // fewer than maxProposals
-	suspended            int               // running leadership transfers
+	suspended            int               // number of leadership transfers in progress
 }
 
-// pause is shared by concurrent backups. The first one sets its end, so they cannot keep a group paused together.
+// pause is shared by concurrent backups. The first backup sets the deadline, so later ones cannot extend the pause.
 type pause struct {
 	backups map[uint64]struct{}
 	ended   chan struct{} // nil if there is no pause
@@ -38,7 +38,7 @@ type delayedProposal struct {
 // Pauses returns the pauses of this replica.
 func (g *Group) Pauses() *Pauses { return &g.pauses }
 
-// AwaitDecisionPause returns when transactions with several parts may be committed. The engine calls it.
+// AwaitDecisionPause blocks while commits of multi-part transactions are paused. The engine calls it.
 func (g *Group) AwaitDecisionPause(ctx context.Context) error {
 	g.proposing.Lock()
 	ended := g.pauses.decisions.ended
@@ -54,12 +54,12 @@ func (g *Group) AwaitDecisionPause(ctx context.Context) error {
 	}
 }
 
-// PauseDecisions delays the commit of transactions with several parts until Resume, for at most limit.
+// PauseDecisions delays commits of multi-part transactions until Resume is called or limit elapses.
 func (ps *Pauses) PauseDecisions(backup uint64, limit time.Duration) {
 	ps.begin(&ps.decisions, backup, limit)
 }
 
-// PauseProposals delays all proposals until Resume, for at most limit. Barriers still pass.
+// PauseProposals delays all proposals until Resume is called or limit elapses. Barriers are not delayed.
 func (ps *Pauses) PauseProposals(backup uint64, limit time.Duration) {
 	ps.begin(&ps.proposals, backup, limit)
 }
@@ -129,7 +129,7 @@ func (ps *Pauses) submitDelayedLocked() {
 		d.at = time.Now() // exclude the pause from the log's latency
 		if d.term == g.raft.CurrentTerm() && !g.steppedDown() {
 			d.pending.ApplyFuture = g.submit(d.batch)
-		} else { // it may depend on a state that another leader has changed since
+		} else { // the proposal may depend on state that another leader has since changed
 			d.pending.ApplyFuture = refusedFuture{}
 		}
 		close(d.pending.submitted)
@@ -147,7 +147,8 @@ func (ps *Pauses) submitLocked(p *proposal, batch []byte) raft.ApplyFuture {
 	return pending
 }
 
-// endIfFullLocked ends the pause if the next proposal would block while holding the lock needed to end it.
+// endIfFullLocked ends the pause if the proposal queue is full. The next proposal would otherwise block while holding the
+// lock that is needed to end the pause.
 func (ps *Pauses) endIfFullLocked() {
 	if len(ps.group.proposals) == cap(ps.group.proposals) {
 		ps.endLocked(&ps.proposals)

@@ -12,10 +12,9 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// raftLog is a group's log as Raft reads it. Raft panics if it cannot read a committed entry, which would stop all
-// groups on the node. A corrupt entry that is not applied yet is therefore returned as a no-op. The replica is cut
-// off first, so that it applies, sends and answers nothing more. It is then closed and resynchronized, like any
-// corrupt replica.
+// raftLog wraps a group's log for Raft. Raft panics if it cannot read a committed entry, which would stop all groups on the
+// node, so raftLog substitutes a no-op for a corrupt entry that is not applied yet. It first isolates the replica, which
+// stops applying entries and communicating. The replica is then closed and resynchronized, like any corrupt replica.
 type raftLog struct {
 	Entries
 	group *Group
@@ -54,8 +53,8 @@ func (l *raftLog) GetLog(index uint64, entry *raft.Log) error {
 	return nil
 }
 
-// readRepaired reads an entry whose record was found corrupt. If Raft cannot do without the entry and the repair
-// takes too long, the replica is reopened, which waits for the repair and keeps the replica's data.
+// readRepaired waits for a corrupt record to be repaired and reads its entry. If Raft requires the entry and the repair takes
+// too long, the replica is reopened. Reopening waits for the repair and keeps the replica's data.
 func (l *raftLog) readRepaired(index uint64, entry *raft.Log, err error) error {
 	g, r := l.group, l.raft.Load()
 	applied := func() bool { return r != nil && index <= r.AppliedIndex() }
@@ -84,8 +83,8 @@ func (l *raftLog) readRepaired(index uint64, entry *raft.Log, err error) error {
 	return nil
 }
 
-// retryRead retries a read until a file descriptor is available, if Raft would panic without the entry. It gives
-// up if the replica stops or is the leader. A leader is reopened as soon as that is possible.
+// retryRead retries a read until a file descriptor is available, if Raft would panic without the entry. It gives up if the
+// replica is stopping or is the leader. A leader's replica is instead reopened as soon as possible.
 func (l *raftLog) retryRead(index uint64, entry *raft.Log, err error) error {
 	r := l.raft.Load()
 	if r == nil {
@@ -102,7 +101,7 @@ func (l *raftLog) retryRead(index uint64, entry *raft.Log, err error) error {
 			g.isCutOff.Store(true)
 			g.closeTransport() // the substitute no-op must not reach another node
 			g.fsm.stop(err)
-			if leads { // followers get its heartbeats, so they would not elect another leader
+			if leads { // this leader's heartbeats would keep the followers from electing another
 				go g.host.reopen(g, "no file descriptor is available to read the log")
 			}
 			*entry = raft.Log{Index: index, Type: raft.LogNoop}
@@ -116,9 +115,9 @@ func (l *raftLog) retryRead(index uint64, entry *raft.Log, err error) error {
 	return nil
 }
 
-// DeleteRange releases the beginning of the log or truncates its end. After installing a snapshot that the log extends
-// beyond, Raft deletes both at once, yet continues to rely on the end. In that case nothing is deleted and the replica
-// is reopened. prepare then keeps the entries that are consistent with the snapshot.
+// DeleteRange releases a prefix of the log or truncates a suffix. After installing a snapshot that covers only part of the
+// log, Raft deletes the whole log but still relies on the suffix. In that case DeleteRange deletes nothing and reopens the
+// replica. Group.prepare then keeps the entries that are consistent with the snapshot.
 func (l *raftLog) DeleteRange(first, last uint64) error {
 	if r := l.raft.Load(); r != nil && first <= r.AppliedIndex() && r.AppliedIndex() < last {
 		l.group.closeTransport()

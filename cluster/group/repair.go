@@ -46,7 +46,7 @@ type repairer struct {
 	ineligible bool // the replica refuses leadership transfers; guarded by Host.mu
 
 	mu            sync.Mutex
-	failed        map[*log.CorruptRecord]string // why the last attempt failed; readers do not wait for these
+	failed        map[*log.CorruptRecord]string // why each record's last repair failed; readers do not wait for these records
 	reconstructed map[uint64]raft.Log           // by index, until they are applied; see repair_start.go
 }
 
@@ -92,7 +92,8 @@ func (r *repairer) run(ctx context.Context) {
 	}
 }
 
-// avoidLeadership leaves the group to another voter, which can serve the entry and send it to new replicas.
+// avoidLeadership sets whether this replica yields leadership to another voter, which can read the corrupt entry from its own
+// copy and send it to new replicas.
 func (r *repairer) avoidLeadership(ctx context.Context, avoid bool) {
 	g := r.group
 	g.host.mu.Lock()
@@ -208,7 +209,7 @@ func (s search) waiting() error {
 	return fmt.Errorf("waiting for unreachable nodes %v, which may have an intact copy; start them or remove them from the cluster", s.unreachable)
 }
 
-// restore asks members and the group's assigned nodes for an entry, and stops at the first identical copy.
+// restore requests an entry from the given members and the group's assigned nodes, until it gets an identical copy.
 func (r *repairer) restore(ctx context.Context, record *log.CorruptRecord, members []string) (s search) {
 	h, id := r.group.host, r.group.id
 	nodes := slices.Compact(slices.Sorted(slices.Values(slices.Concat(members, h.cfg.Replicas(id)))))
@@ -247,7 +248,7 @@ func (r *repairer) logRepaired(record *log.CorruptRecord, from entryCopy) {
 	r.group.logger.Warn("corrupt log entry repaired from another replica", "index", record.Index(), "source", from.node)
 }
 
-// release makes Raft independent of an applied entry. A follower that lacks the entry gets a snapshot instead.
+// release ensures that Raft no longer needs an applied entry. A follower that lacks the entry gets a snapshot.
 func (r *repairer) release(index uint64) error {
 	g := r.group
 	first, err := g.entries.FirstIndex()
@@ -267,7 +268,8 @@ func (r *repairer) release(index uint64) error {
 	return g.entries.DeleteRange(first, index)
 }
 
-// replace stores a copy that contains the live messages. Compacted to only those, the copy always fits the record.
+// replace overwrites a corrupt record with a copy that contains the live messages. The copy always fits once it is compacted
+// to just those messages.
 func (r *repairer) replace(record *log.CorruptRecord, live []uint32, found search) error {
 	for _, c := range found.different {
 		missing, err := queue.Thinned(c.payload, live)
@@ -289,14 +291,15 @@ func (r *repairer) replace(record *log.CorruptRecord, live []uint32, found searc
 	return errCopyAhead
 }
 
-// resynchronize discards the whole replica, if the nodes that responded can do without it. Its error wraps cause.
+// resynchronize discards the whole replica, if the responding nodes can run the group without it. The returned error wraps
+// cause.
 func (r *repairer) resynchronize(found search, cause error) error {
 	if log.NoDescriptor(cause) {
 		return cause
 	}
 	g := r.group
 	responded := func(node string) bool { return slices.Contains(found.responded, node) }
-	// One of two voters cannot elect itself, and only a leader can remove the closed replica.
+	// With two voters, the remaining voter cannot win an election, and only a leader can remove the closed replica.
 	if len(g.Status().Replicas) <= 2 || !g.host.Spares(g.id, responded) {
 		return fmt.Errorf("%w; %w", cause, errAwaitsResync)
 	}

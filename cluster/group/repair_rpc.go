@@ -23,7 +23,7 @@ const (
 	copyTimeout    = 5 * time.Second // for each chunk
 )
 
-// Register serves this node's log entries to the nodes that repair theirs.
+// Register adds the gRPC service from which other nodes fetch log entries to repair their own copies.
 func (h *Host) Register(r grpc.ServiceRegistrar) { pb.RegisterRepairServer(r, repairServer{host: h}) }
 
 type repairServer struct {
@@ -46,7 +46,7 @@ func (s repairServer) Entry(request *pb.RepairEntryRequest, stream pb.Repair_Ent
 	}
 	leader, _ := s.host.Leader(request.Group)
 	if errors.Is(err, raft.ErrLogNotFound) && leader == "" {
-		// A log that ends before the entry is no better a source than a corrupt copy. An empty log may follow a snapshot.
+		// Treat a log that ends before the entry like a corrupt copy. An empty log is different: it may follow a snapshot.
 		last, err := entries.LastIndex()
 		if err != nil {
 			return err
@@ -67,17 +67,17 @@ func (s repairServer) Entry(request *pb.RepairEntryRequest, stream pb.Repair_Ent
 // entryCopy is another node's response to a request for an entry.
 type entryCopy struct {
 	node    string
-	term    uint64 // 0 if it has no intact copy
+	term    uint64 // 0 if the node has no intact copy
 	payload []byte
 	corrupt bool
 	leader  bool
-	err     error // the node may have a copy
+	err     error // the request failed, so the node may still have a copy
 }
 
 // tooOld reports whether the node runs a release that cannot send single entries.
 func (c entryCopy) tooOld() bool { return status.Code(c.err) == codes.Unimplemented }
 
-// copies requests an entry from all nodes at once, so that one that hangs does not delay a repair.
+// copies requests an entry from all nodes concurrently, so that a hung node does not delay the repair.
 func (h *Host) copies(ctx context.Context, nodes []string, group, index uint64) iter.Seq[entryCopy] {
 	return func(yield func(entryCopy) bool) {
 		var requests sync.WaitGroup

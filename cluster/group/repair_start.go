@@ -14,8 +14,8 @@ import (
 // errAwaitsCopy means that a replica stays closed, with its data, until another node can send it an entry.
 var errAwaitsCopy = errors.New("a corrupt log entry must be repaired first")
 
-// prepareReplay repairs the entries that Raft reads when it starts, from the newest snapshot on. forced means that
-// this replica is the source of a forced recovery, which ends the log before an entry that cannot be repaired.
+// prepareReplay repairs the entries that Raft replays at startup, from the newest snapshot onward. If forced is set, this
+// replica is the source of a forced recovery, and the log is truncated at any entry that cannot be repaired.
 func (r *repairer) prepareReplay(ctx context.Context, snapshots raft.SnapshotStore, forced bool) error {
 	g := r.group
 	snapshot, first, last, err := replayRange(g.entries, snapshots)

@@ -64,7 +64,7 @@ func readSeq(p *process, seq uint64) error {
 	return err
 }
 
-// wantAllBut checks the messages of all replicas, and that none was discarded.
+// wantAllBut checks that every replica has all messages except those in gone, and that no replica was discarded.
 func wantAllBut(t *testing.T, ps []*process, gone ...uint64) {
 	t.Helper()
 	time.Sleep(20 * time.Second)

@@ -53,14 +53,14 @@ type discardState struct {
 	runs   bool
 }
 
-// Rebuild discards this node's corrupt replica of a group. Once the replica can do no more harm, it is reopened
-// empty and resynchronizes from the others. Rebuild returns when the replica is closed and will stay closed.
+// Rebuild discards this node's corrupt replica of a group. Once the replica is no longer a voter, it is reopened empty and
+// resynchronizes from the others. Rebuild returns when the corrupt replica is closed for good.
 func (h *Host) Rebuild(id uint64, cause error) error {
 	return h.beginDiscard(id, nil, &discardState{cause: cause, reopen: true})
 }
 
-// Corrupt is Rebuild for the shared log, which calls it when it finds a corrupt entry. It does not block. It
-// applies only to the replica that exists now, because another may have replaced it by the time it is closed.
+// Corrupt is a nonblocking Rebuild that the shared log calls on finding a corrupt entry. It affects only the replica that
+// exists at the time of the call, not a replacement that is opened before the asynchronous close runs.
 func (h *Host) Corrupt(id uint64, cause error) {
 	h.mu.Lock()
 	g := cmp.Or(h.groups[id], h.opening[id])
@@ -70,8 +70,8 @@ func (h *Host) Corrupt(id uint64, cause error) {
 	}
 }
 
-// Spares reports whether a group can do without this node's replica while it resynchronizes: the other replicas
-// that are alive, and not known to lag, form a majority without it.
+// Spares reports whether a group stays available while this node's replica resynchronizes. That requires a majority made up
+// of other replicas that are alive and not known to lag.
 func (h *Host) Spares(id uint64, alive func(serverID string) bool) bool {
 	g, ok := h.Group(id)
 	if !ok {
@@ -91,8 +91,8 @@ func (h *Host) Spares(id uint64, alive func(serverID string) bool) bool {
 	return s.Leader != "" && well > others/2
 }
 
-// reportCorrupt is Rebuild for a caller that found g corrupt. It does nothing if g is already closed, because a
-// replica that was opened since is a different one.
+// reportCorrupt is like Rebuild, but for the specific replica g. It does nothing if g is already closed, because the report
+// does not apply to a replica opened since.
 func (h *Host) reportCorrupt(g *Group, cause error) {
 	if err := h.beginDiscard(g.id, g, &discardState{cause: cause, reopen: true}); err != nil {
 		g.logger.Error("corrupt replica did not stop cleanly", "error", err)
@@ -131,7 +131,7 @@ func (h *Host) Discard(id uint64) error {
 	return h.beginDiscard(id, nil, &discardState{})
 }
 
-// empty reports whether this node has no data of the group with which it could vote or serve.
+// empty reports whether this node has no stored data that would let it vote in or serve the group.
 func (h *Host) empty(id uint64) (bool, error) {
 	stable, err := h.cfg.Stable(id)
 	if err != nil {
@@ -202,8 +202,8 @@ func (h *Host) beginDiscard(id uint64, only *Group, l *discardState) error {
 	return err
 }
 
-// isOnlyReplica reports whether no other node has a replica of a group. If such a replica is corrupt, it cannot be
-// resynchronized and cannot harm another replica, so the next start tries to read it again.
+// isOnlyReplica reports whether this node has a group's only replica. A corrupt sole replica cannot be resynchronized and
+// cannot harm other replicas, so the node tries to read it again at the next start.
 func (h *Host) isOnlyReplica(id uint64) bool {
 	return slices.Equal(h.cfg.Replicas(id), []string{h.cfg.Self})
 }
@@ -358,7 +358,7 @@ func (g *Group) removeReplica(serverID string) error {
 		g.logger.Warn("corrupt or discarded replica removed from its queue group", "node", serverID)
 		return nil
 	}
-	// It may have been removed by an entry that is not committed yet.
+	// The entry that removed the replica may not be committed yet.
 	if err := g.callRaft(func() raft.Future { return g.raft.Barrier(barrierTimeout) }); err != nil {
 		return fmt.Errorf("group %d: %w", g.id, err)
 	}

@@ -35,7 +35,7 @@ func reconcile(t *testing.T, ps []*process, target ...string) {
 	})
 }
 
-// A replica is discarded for corruption that no read has hit only if the others can keep serving and resynchronize it.
+// A replica with latent corruption is discarded only if the other replicas can keep serving and resynchronize it.
 func TestReplicaIsDispensableWhileTheOthersAreHealthy(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -61,7 +61,7 @@ func TestReplicaIsDispensableWhileTheOthersAreHealthy(t *testing.T) {
 	})
 }
 
-// A group's only replica is never discarded for corruption that no read has hit.
+// A group's only replica is never discarded because of latent corruption.
 func TestOnlyReplicaIsNeverDispensable(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newWorld(t).start("a@1", "a@1")
@@ -188,8 +188,8 @@ type unreadable struct{ Entries }
 
 func (unreadable) FirstIndex() (uint64, error) { return 0, log.ErrCorrupt }
 
-// A former recovery source must keep its recovery epoch when it loses its data. Otherwise the group would appear to be
-// waiting for it, and the others could not resynchronize it.
+// A former recovery source must keep its recovery epoch when it loses its data. Otherwise the recovery would appear not to
+// have started, and the other replicas could not resynchronize the source.
 func TestRecoveryEpochSurvivesTheLossOfVotesAndLog(t *testing.T) {
 	snapshots, stable := raft.NewInmemSnapshotStore(), raft.NewInmemStore()
 	if _, err := snapshots.Create(raft.SnapshotVersionMax, 9, peer.FirstTerm(2)+3, raft.Configuration{}, 1, nil); err != nil {
@@ -222,7 +222,7 @@ func TestCorruptReplicaDoesNotVote(t *testing.T) {
 		if behind.leads.Load() > 0 || broken.reopened() != nil {
 			t.Fatalf("a group serves without its messages: led %d, open %v", behind.leads.Load(), broken.reopened() != nil)
 		}
-		// It does not vote after a restart either.
+		// The corrupt replica does not vote after a restart either.
 		broken.kill()
 		broken = w.start(broken.id, three...)
 		time.Sleep(time.Minute)
@@ -298,8 +298,8 @@ func TestDiscardedReplicaLeavesNothing(t *testing.T) {
 	})
 }
 
-// A replica in the middle of a snapshot transfer has message bodies but no log or snapshot. Discarding it must wipe
-// them.
+// A replica in the middle of a snapshot transfer has message bodies but no log or snapshot. Discarding the replica must
+// delete those bodies.
 func TestReplicaWithOnlyIngestedBodiesIsNotEmpty(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -12,11 +12,11 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// A replica that is closed as corrupt must not vote, but most of its data may be readable. A forced recovery starts
-// a new epoch, in which earlier votes do not matter, so it can use the snapshot and the entries up to the first one
+// A replica that was closed as corrupt must not vote, but most of its data may be readable. Forced recovery starts a new
+// epoch, where earlier votes do not matter, so the recovery can use the replica's snapshot and its log up to the first entry
 // that cannot be applied.
 
-// ClosedReplica asks a node, which may be this one, what is readable of its corrupt replica of a group.
+// ClosedReplica asks a node, possibly this one, how much of its corrupt replica of a group is still readable.
 func (h *Host) ClosedReplica(ctx context.Context, serverID string, group uint64) (peer.ClosedReplica, error) {
 	if serverID == h.cfg.Self {
 		return h.inspectClosed(group)

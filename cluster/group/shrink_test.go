@@ -24,8 +24,8 @@ func (c configurationHook) StoreLogs(entries []*raft.Log) error {
 	return c.Entries.StoreLogs(entries)
 }
 
-// A node is forgotten only after the group has reported its voters without it (Members). Whenever
-// both nodes crash, the other replica must either continue alone or still need a node that can return.
+// A node is forgotten only after Members no longer lists it as a voter. No matter when both nodes crash, the remaining
+// replica must either continue alone or depend only on a node that is still allowed to return.
 func TestACrashWhileShrinkingToOneReplicaStrandsNothing(t *testing.T) {
 	for _, step := range []string{"transferred", "removal not stored", "removal stored", "reported"} {
 		for _, both := range []bool{false, true} {

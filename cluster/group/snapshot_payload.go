@@ -35,10 +35,9 @@ type liveEntry struct {
 	ordinals []uint32
 }
 
-// Send sends the bodies of the entries that have unsettled messages now. An entry may have had unsettled messages
-// when the snapshot was taken and have none now. Later log entries settled those messages, and the receiver cannot
-// become leader or read a message before it has applied them. The same holds for the entries whose settlement this
-// replica is still awaiting: it may need the receiver to commit that settlement.
+// Send sends the bodies of the entries that currently have unsettled messages. Omitting messages settled since the snapshot
+// is safe, because the receiver cannot lead or read messages until it has applied those settlements. Send also omits entries
+// whose settlement this replica is still awaiting, because committing that settlement may require the receiver.
 func (b *snapshotPayload) Send(serverID string, have, through uint64, to func(index, term uint64, payload []byte) error) (settledBy uint64, err error) {
 	g := b.group
 	g.holds.begin(serverID, through)
@@ -154,8 +153,8 @@ func (s *payloadSink) Finish(settledBy uint64) error {
 	return s.payload.group.awaitSettlement(settledBy)
 }
 
-// keySettledBy stores the index by which all messages are settled whose bodies the sender omitted. Until that
-// entry is applied, the state may still count them as unsettled.
+// keySettledBy stores the log index by which every message omitted from a snapshot payload is settled. Until that index is
+// applied, the state may still count those messages as unsettled.
 var keySettledBy = []byte("SettledBy")
 
 // awaitSettlement stores settledBy durably, before Raft installs the snapshot.

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A transfer resumes only from the same leader. Another leader may have to send bodies that the first knew to be
-// settled.
+// A snapshot transfer resumes only from the same leader. A new leader may have to send bodies that the previous leader
+// skipped as settled.
 func TestAnotherLeaderSendsAllBodies(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newWorld(t).start("a@1", "a@1")
@@ -28,8 +28,8 @@ func TestAnotherLeaderSendsAllBodies(t *testing.T) {
 	})
 }
 
-// After a power failure, the only up-to-date replica can commit only with a follower that needs a snapshot. It must
-// send the snapshot before it has applied its own log.
+// After a power failure, the only up-to-date replica cannot commit until a follower has caught up from a snapshot. The leader
+// must therefore send the snapshot before applying its own log.
 func TestRestartedLeaderSendsASnapshotBeforeItCanCommit(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))

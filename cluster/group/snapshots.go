@@ -36,13 +36,13 @@ func (l SnapshotLimits) withDefaults() SnapshotLimits {
 }
 
 const (
-	// never disables Raft's own snapshot timer, which considers only the entry count and wakes every group
-	// periodically.
+	// never is an interval long enough to disable Raft's own snapshot timer, which considers only the entry count and wakes
+	// every group periodically.
 	never = 100 * 365 * 24 * time.Hour
 	// snapshotPause is how long a group waits after a snapshot that failed.
 	snapshotPause = time.Second
-	// holdTime is how long the entries after a snapshot are kept for a follower that has received it and then gone
-	// silent without catching up.
+	// holdTime is how long the entries after a snapshot are kept for a follower that received the snapshot but went silent
+	// before catching up.
 	holdTime = 30 * time.Second
 	// holdSlack allows for entries that are appended after the retention is computed and before Raft applies it.
 	holdSlack = 256
@@ -129,7 +129,7 @@ func (h *holds) end(serverID string, sent bool) {
 	h.byServer[serverID] = s
 }
 
-// lowest returns the highest index that no follower needs. natural is where the log would be cut without any holds.
+// lowest returns the highest index that no follower needs. The natural argument is the truncation point without holds.
 func (h *holds) lowest(natural uint64, progress func(string) (uint64, time.Time)) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -38,7 +38,7 @@ func pacedRange(t testing.TB, p *process, batch func(n uint64) []byte, first, la
 	}
 }
 
-// padded is a publish batch of one message whose body is n and 200 bytes more.
+// padded returns a publish batch with one message, whose body is n plus 200 bytes of padding.
 func padded(n uint64) []byte {
 	var b queue.Builder
 	body := append(binary.BigEndian.AppendUint64(nil, n), make([]byte, 200)...)
@@ -182,7 +182,7 @@ func TestFollowerThatLagsGetsSnapshotAndBodies(t *testing.T) {
 				if n, have := logOf(back).count, len(want); !wiped && n > have-40 {
 					t.Errorf("%d bodies of %d were sent, though most were there", n, have)
 				}
-				// It can serve as leader with the data that it received.
+				// The follower can serve as leader with the data that it received.
 				w.prefer(back.id)
 				await(t, "leading", time.Minute, func() bool { return back.leads.Load() == 1 })
 				mustPropose(t, back, settle(1, 5))

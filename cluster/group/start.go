@@ -24,7 +24,7 @@ func (g *Group) start(conf *raft.Config, snapshots raft.SnapshotStore) (err erro
 		cause, _ := p.(error)
 		switch failed := taken.failed.Load(); {
 		case p == nil && err == nil:
-		case failed != nil: // Raft fell back to an older snapshot, which the log does not reach back to
+		case failed != nil: // Raft fell back to a snapshot that predates the start of the log
 			err = wrapCorruption(*failed)
 		case log.NoDescriptor(cause):
 			err = cause // the data is intact, and Raft has started no goroutine yet

@@ -6,9 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The transport gives up leadership while the disk is stalled, when Raft's main loop cannot. The group
-// then stops serving at once: an engine that kept running would see its consumers leave for the new
-// leader and delete their queues as unused.
+// A disk stall blocks Raft's main loop, so the transport steps down on Raft's behalf. The group then stops serving
+// immediately. If the engine kept running, it would see its consumers move to the new leader and would delete their queues as
+// unused.
 
 // maxAppendEntries is Raft's batch size, and also the capacity of its queue of proposals.
 const maxAppendEntries = 64
@@ -34,8 +34,8 @@ func (g *Group) steppedDown() bool {
 	return term != 0 && term == g.raft.CurrentTerm()
 }
 
-// submit passes a batch to Raft. That blocks while Raft's queue is full, so under a backlog the
-// caller is released when leadership ends and can turn to the new leader. The caller holds proposing.
+// submit passes a batch to Raft, blocking while Raft's queue is full. If the transport steps down during that wait, submit
+// returns so that the caller can switch to the new leader. The caller holds proposing.
 func (g *Group) submit(batch []byte) raft.ApplyFuture {
 	if len(g.proposals) < maxAppendEntries/2 { // the other half is for barriers
 		return g.raft.ApplyLog(raft.Log{Data: batch}, proposeTimeout)

@@ -14,9 +14,9 @@ var errCutOff = errors.New("the replica is being closed and stores no more entri
 // StoreLog is StoreLogs for one entry.
 func (l *raftLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs appends entries. If that fails and leaves Raft's memory different from the disk, the replica
-// is cut off before Raft continues, and is then reopened from the disk. Until then it stores nothing, so
-// it can neither commit an entry nor put the wrong configuration into a snapshot.
+// StoreLogs appends entries. If a failure leaves Raft's in-memory state inconsistent with the disk, the replica is isolated
+// before Raft continues, and then reopened from disk. It stores nothing in the meantime, so it can neither commit an entry
+// nor snapshot the wrong configuration.
 func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 	g := l.group
 	if g.isCutOff.Load() {
@@ -41,8 +41,8 @@ func (l *raftLog) StoreLogs(entries []*raft.Log) error {
 	return nil
 }
 
-// firstAppend returns the entries that fit into one append to the log, at least one. A leader passes
-// all waiting proposals at once, and several of the largest messages exceed the log's limit.
+// firstAppend returns the longest prefix of entries that fits in one log append, but at least one entry. A leader stores all
+// waiting proposals at once, and a few maximum-size messages together exceed the append limit.
 func firstAppend(entries []*raft.Log) []*raft.Log {
 	size := 0
 	for i, e := range entries {

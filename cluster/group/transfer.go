@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// refusedPause is how long a follower that refused the leadership is not asked again.
+	// refusedPause is the delay before retrying a leadership transfer that a follower refused.
 	refusedPause = 3 * time.Second
 	// maxRetryPause bounds the backoff between transfers that time out.
 	maxRetryPause = time.Minute
@@ -29,11 +29,11 @@ type transfers struct {
 
 	mu       sync.Mutex
 	term     uint64
-	failed   map[string]time.Time // when to retry; the zero Time: not before the follower has caught up
+	failed   map[string]time.Time // retry time by follower; zero means wait until the follower catches up
 	timeouts map[string]timeout
 }
 
-// timeout describes the transfers to one follower that timed out.
+// timeout tracks the timed-out leadership transfers to one follower.
 type timeout struct {
 	index uint64        // the leader's last index at the latest timeout
 	pause time.Duration // before the next attempt; doubles with each timeout
@@ -70,8 +70,8 @@ func (t *transfers) timedOut(term uint64, to string, index uint64) {
 	t.timeouts[to] = timeout{index, min(max(2*t.timeouts[to].pause, refusedPause), maxRetryPause)}
 }
 
-// progressed schedules the retry of a transfer that timed out, if the follower now has the entries that the
-// transfer waited for. The pause also lets replication take the abandoned request from its channel.
+// progressed schedules a retry of a timed-out transfer once the follower has the entries that the transfer waited for. The
+// retry delay also gives Raft's replication goroutine time to drain the abandoned request from its channel.
 func (t *transfers) progressed(term uint64, to string, index uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -116,8 +116,8 @@ func (g *Group) transfer(ctx context.Context, candidates ...string) error {
 	return errNoTransferTarget
 }
 
-// transferTo asks Raft for one transfer and records a failure. Another transfer may have failed since
-// the caller chose this follower, so the choice is checked again while no other can run.
+// transferTo attempts one leadership transfer and records any failure. Another transfer may have failed since the caller
+// chose this follower, so transferTo excludes concurrent transfers and then rechecks the choice.
 func (g *Group) transferTo(to string) error {
 	if !g.transfers.running.CompareAndSwap(false, true) {
 		return raft.ErrLeadershipTransferInProgress

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// A second transfer to a follower that let the first time out would block Raft's transfer goroutine, and
-// the replica would refuse all proposals from then on.
+// After a leadership transfer times out, a second transfer to the same follower would block Raft's transfer goroutine, and
+// the leader would reject all further proposals.
 func TestOverlappingTransfersDoNotBlockProposals(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		ps := newWorld(t).startThree()

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// lostLog is a group's log that becomes unreadable once it stores an entry at or above the index in from.
+// lostLog is a group's log that becomes unreadable once it stores an entry whose index is >= from.
 type lostLog struct {
 	Entries
 	from atomic.Uint64 // 0 disables the fault

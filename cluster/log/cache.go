@@ -24,7 +24,7 @@ type cache struct {
 	first  uint64              // number of the first slot in blocks
 	head   uint64              // number of the oldest slot
 	tail   uint64              // number of the next slot to fill
-	seen   uint64              // value of tail at the last call of rest or age
+	seen   uint64              // value of tail at the last call to rest() or age()
 }
 
 type cacheKey struct {
@@ -32,7 +32,7 @@ type cacheKey struct {
 	ingested     bool
 }
 
-// slot holds an entry. The slot of a removed entry stays, empty, until it is the oldest.
+// slot holds an entry. Removing the entry leaves an empty slot, which is freed once it is the oldest.
 type slot struct {
 	key  cacheKey
 	log  raft.Log

@@ -44,7 +44,7 @@ func TestCacheMemoryMatchesItsBudget(t *testing.T) {
 	}
 }
 
-// An idle cache is emptied by the second call of rest, and caches new entries as usual afterward.
+// The second call to cache.rest empties an idle cache. New entries are then cached as usual.
 func TestIdleCacheIsEmptied(t *testing.T) {
 	c := newCache(1 << 20)
 	held := func(index uint64) bool {
@@ -69,7 +69,7 @@ func TestIdleCacheIsEmptied(t *testing.T) {
 	}
 }
 
-// A trickle of entries does not fill the cache: each is evicted by the second call of age, despite newer entries.
+// A trickle of entries does not fill the cache: two calls to cache.age evict an entry even if new ones keep arriving.
 func TestEntriesAgeOutOfACacheInUse(t *testing.T) {
 	c := newCache(1 << 20)
 	const entries = blockSlots + 10

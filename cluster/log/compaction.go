@@ -33,8 +33,8 @@ type move struct {
 	gone    uint64 // no entries remain up to this index
 }
 
-// compact copies the live data of consecutive segments to a new segment, which replaces them. After ErrNoSpace,
-// errPinned or ErrCorrupt, nothing has changed.
+// compact copies the live data of consecutive segments to a new segment, which replaces them. If it returns ErrNoSpace,
+// errPinned or ErrCorrupt, the log is unchanged.
 func (r *compactor) compact(ctx context.Context, from []candidate) (*segment, error) {
 	w := &compaction{r: r, moved: map[uint64]move{}}
 	defer func() {
@@ -190,7 +190,7 @@ func (w *compaction) group(ctx context.Context, id uint64) error {
 	return nil
 }
 
-// span writes one span step. Released entries may have gaps. Entries that Raft still needs are copied unchanged.
+// span writes the records for one span step. Released entries may be omitted; the others are copied unchanged.
 func (w *compaction) span(ctx context.Context, g *Group, s step, released uint64, left []survivor) error {
 	next := s.first
 	gap := func(last uint64) {

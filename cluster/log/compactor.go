@@ -12,22 +12,22 @@ import (
 )
 
 const (
-	// compactDelay is the delay from a change to the liveness computation, so that new entries are applied first.
-	// compactRecheck is the delay before one more computation if nothing else changes.
+	// compactDelay is how long the compactor waits after a change before computing liveness, so that new entries are applied
+	// first. compactRecheck is how long it waits before computing it once more if nothing else changes.
 	compactDelay    = 500 * time.Millisecond
 	compactRecheck  = 10 * time.Second
-	livenessShare   = 50              // computing liveness takes about 1/50 of the time
+	livenessShare   = 50              // the compactor spends about 1/50 of its time computing liveness
 	compactMaxPause = 2 * time.Second // overrides livenessShare: space must be freed as fast as it is used
 
-	// A segment is compacted when its live share is below mostlyDead, unless its live data is still shrinking: soon
-	// there may be nothing to copy. When less than half of the entire log is live, the threshold is somewhatDead and
-	// there is no delay.
+	// A segment is compacted when its live fraction is below mostlyDead. Compaction is postponed while the live data is still
+	// shrinking, because there may soon be nothing to copy. When less than half of the entire log is live, the threshold is
+	// somewhatDead and compaction is not postponed.
 	mostlyDead     = 0.3
 	somewhatDead   = 0.85
 	shrinkingDelay = 3 * time.Second
 
-	corruptHoldTime = time.Hour // how long a corrupt segment that its group still uses is not compacted
-	joinMax         = 64        // segments compacted into one
+	corruptHoldTime = time.Hour // compaction delay for a corrupt segment that a group still uses
+	joinMax         = 64        // maximum number of segments compacted into one
 	reserveBytes    = 64 << 10  // disk space reserved for one small compacted segment
 )
 
@@ -37,7 +37,7 @@ type compactor struct {
 	l        *Log
 	pulse    *watchdog.Pulse
 	pace     pace
-	spare    File // named compactionName: space for a small segment, even on a full disk; may be nil
+	spare    File // the compactionName file, preallocated so that a full disk can be compacted; may be nil
 	diskFull bool // only compactions that need no free space are run
 	deferred bool // this pass skipped a segment whose live data is still shrinking
 	swept    int  // position at which the next pass resumes recounting segments
@@ -111,7 +111,7 @@ func (p *pace) add(bytes int64) {
 	}
 }
 
-// pass computes liveness and compacts the segments that are worth it. It returns how long computing liveness took.
+// pass computes liveness and compacts the segments with enough dead data. It returns the time spent on liveness.
 func (r *compactor) pass(ctx context.Context) (livenessTime time.Duration, err error) {
 	began := time.Now()
 	r.deferred = false
@@ -290,7 +290,7 @@ func (r *compactor) choose(all []candidate) (from, to int) {
 		if c.pinned || c.rewritten || smallGain || noSpace {
 			return false
 		}
-		shrinking := c.need > 0 && time.Since(c.liveness.fell) < patience // only this goroutine writes fell
+		shrinking := c.need > 0 && time.Since(c.liveness.fell) < patience // only this goroutine writes liveness.fell
 		r.deferred = r.deferred || shrinking
 		return !shrinking
 	}

@@ -27,7 +27,7 @@ func filled(t *testing.T, disk *memfs.FS, cfg log.Config, last uint64) (*running
 	return l, live, es
 }
 
-// A full disk accepts entries again once its messages are settled.
+// A log on a full disk accepts entries again once the stored messages are settled.
 func TestAFullDiskIsFreed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
@@ -76,7 +76,7 @@ func TestAFullDiskIsFreed(t *testing.T) {
 	})
 }
 
-// A disk failure during compaction makes Run fail. The next start finds all live data.
+// A disk failure during compaction makes Run fail. All live data is still there after a restart.
 func TestDiskFailureDuringCompactionStopsTheLog(t *testing.T) {
 	for n := range uint64(60) {
 		synctest.Test(t, func(t *testing.T) {
@@ -197,8 +197,8 @@ func TestCorruptionInCompactedSegmentsIsDetected(t *testing.T) {
 	})
 }
 
-// Corruption that the compactor finds marks a group corrupt only once the other replicas can rebuild this one. Until
-// then, all intact entries stay readable.
+// When the compactor finds corruption, it marks the group corrupt only once the local replica can be rebuilt from the other
+// replicas. Until then, all intact entries stay readable.
 func TestCompactorDoesNotMarkAnIndispensableReplicaCorrupt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := writeGroups(t, 150, 700)

@@ -123,7 +123,7 @@ func (s *liveSet) settle(rng *rand.Rand) {
 	}
 }
 
-// check verifies that the log returns the live messages of a released entry, and no data that the entry never had.
+// check verifies that reading a released entry returns all its live messages and only data that was stored in it.
 func (s *liveSet) check(g *log.Group, e *raft.Log) error {
 	s.mu.Lock()
 	ordinals := s.live[e.Index]
@@ -149,7 +149,7 @@ func (s *liveSet) check(g *log.Group, e *raft.Log) error {
 	return nil
 }
 
-// only forgets the entries that were truncated. A real state machine would never have applied them.
+// only removes the truncated entries from the set. A real state machine would never have applied them.
 func (s *liveSet) only(acked []*raft.Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -361,7 +361,7 @@ func TestStuckMessageDoesNotBlockCompaction(t *testing.T) {
 	})
 }
 
-// An entry that is reported live with nil ordinals is kept unchanged, while its neighbors are thinned.
+// An entry reported live with nil ordinals stays unchanged, while settled messages are removed from its neighbors.
 func TestFullyLiveEntriesAreNotThinned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
-// written is the disk of a stopped log, with its expected content.
+// written holds the disk of a stopped log and the content that the log is expected to have.
 type written struct {
 	disk     *memfs.FS
 	segments []string // segments that hold records
@@ -242,7 +242,7 @@ func TestCorruptionFoundWhileReadingIsReported(t *testing.T) {
 	l.mustEnd(t)
 }
 
-// An unreadable sector counts as corruption, and only of the entry that it belongs to.
+// An unreadable sector counts as corruption, but affects only the entry stored in that sector.
 func TestUnreadableSectorIsCorruption(t *testing.T) {
 	w := writeGroups(t, 150, 700)
 	b := peek(t, w.disk, w.segments[0])
@@ -280,7 +280,7 @@ func TestNewerFormatIsRefused(t *testing.T) {
 	}
 }
 
-// Records after a torn tail must not reappear when new records happen to end exactly where they begin.
+// Stale records after a torn tail must not reappear when new records end exactly where the stale ones begin.
 func TestTornTailIsWiped(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)

@@ -223,7 +223,7 @@ func corruption(l *log.Log) error {
 	return errors.Join(errs...)
 }
 
-// live appends from all groups until the machine crashes, usually during a sync. Occasionally it stops cleanly instead.
+// live appends to all groups until a simulated crash, usually during a sync, or occasionally until a clean stop.
 func live(l *log.Log, disk *memfs.FS, models []*model, rng *rand.Rand) (*memfs.FS, error) {
 	r := run(l)
 	disk.Slow(time.Duration(1+rng.IntN(3)) * time.Millisecond)

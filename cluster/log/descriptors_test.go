@@ -67,7 +67,7 @@ type counted struct {
 	of *scarce
 }
 
-// scarce uses up all remaining descriptors if now is true.
+// scarce simulates running out of file descriptors if the argument is true.
 func (d *scarce) scarce(now bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// failing is a file system whose segment reads return the error that fail returns.
+// failing is a file system that injects errors from its fail function into segment reads.
 type failing struct {
 	log.FS
 	fail func(name string) error

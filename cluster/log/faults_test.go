@@ -140,7 +140,7 @@ func TestFullDiskRefusesAndRecovers(t *testing.T) {
 	})
 }
 
-// Raft would continue with a wrong last index if it failed to store the entries that replace conflicting ones.
+// The log must stop if it cannot store the replacements for conflicting entries, or Raft's last index would be wrong.
 func TestFullDiskAfterAConflictStopsTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
@@ -159,8 +159,8 @@ func TestFullDiskAfterAConflictStopsTheLog(t *testing.T) {
 	})
 }
 
-// A follower with a full disk installs a snapshot and cannot store the next entries. Raft does not rely on any deleted
-// entry, so the log keeps running and stores them once there is space.
+// A follower with a full disk installs a snapshot and cannot store the next entries. Raft does not rely on any deleted entry,
+// so the log keeps running and accepts the new entries once there is space.
 func TestFullDiskAfterASnapshotRefusesAndRecovers(t *testing.T) {
 	for _, first := range []uint64{51, 60} {
 		synctest.Test(t, func(t *testing.T) {
@@ -189,7 +189,7 @@ func TestFullDiskAfterASnapshotRefusesAndRecovers(t *testing.T) {
 	}
 }
 
-// A conflict with the first entry also deletes the whole log, but here the replacement entries must be stored.
+// Like a snapshot, a conflict at the first entry deletes the whole log, but the replacement entries must be stored.
 func TestFullDiskAfterAConflictWithTheFirstEntryStopsTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)

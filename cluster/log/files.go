@@ -9,8 +9,8 @@ import (
 // errGone means that compaction replaced a segment after it was looked up.
 var errGone = errors.New("segment was replaced by compaction")
 
-// files caches open segment files. The writer holds the active segment open. Apart from files in use, at most max stay
-// open.
+// files caches open segment files. It keeps at most files.max of them open, not counting files in use. The active segment is
+// always in use by the writer.
 type files struct {
 	fs  FS
 	max int
@@ -69,7 +69,7 @@ func (f *files) retire(s *segment) {
 	}
 }
 
-// alone reports whether the caller is the only holder of a retired segment's file. No other can acquire it later.
+// alone reports whether the caller is the last user of a retired segment's file. A retired file gets no new users.
 func (f *files) alone(s *segment) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

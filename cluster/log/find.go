@@ -9,7 +9,7 @@ import (
 	"slices"
 )
 
-// found is a segment's file as recovery sees it.
+// found describes a segment file discovered during recovery.
 type found struct {
 	seg  *segment
 	scan *scan // nil if the segment is sealed
@@ -58,7 +58,7 @@ func (l *Log) find() ([]found, error) {
 	return all, nil
 }
 
-// loadRepaired is load, after a repair of the structure of a segment that has no usable footer.
+// loadRepaired is like load, but first repairs the segment's structure if it has no usable footer.
 func (l *Log) loadRepaired(s *segment) (found, error) {
 	f, err := load(l.fs, l.dir, s.number, s.generation)
 	if err != nil || f.scan == nil || !l.cfg.RepairRecords {
@@ -86,8 +86,8 @@ func (l *Log) blank(s *segment) bool {
 	return s.size >= 2*blockBytes && !zeros(0, blockBytes) && zeros(blockBytes, 2*blockBytes)
 }
 
-// survey returns the current segments in order, and the names of the files that compacted segments replace. Those are
-// obsolete, because a compacted segment gets its name only when it is complete.
+// survey returns the current segments in order, and the names of the files replaced by compaction. The replaced files are no
+// longer needed, because a compacted segment gets its final name only when it is complete.
 func survey(fs FS, dir string, names []string) (current []*segment, old []string, err error) {
 	for _, name := range names {
 		number, generation, ok := segmentNumber(name)
@@ -142,8 +142,8 @@ func loadHeader(f File, dir string, size int64) (*segment, error) {
 	return parseHeaderBlock(dir, block)
 }
 
-// load reads a segment's footer or, failing that, its records. ErrCorrupt means that even the header is invalid. The
-// result then describes a segment whose entire content is lost.
+// load reads a segment's footer or, failing that, its records. If even the header is invalid, it returns ErrCorrupt along
+// with a segment marked as entirely lost.
 func load(fs FS, dir string, number uint64, generation uint32) (out found, err error) {
 	name := path.Join(dir, segmentName(number, generation))
 	f, err := fs.Open(name)

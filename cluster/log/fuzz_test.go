@@ -151,8 +151,8 @@ func FuzzDirectory(f *testing.F) {
 	})
 }
 
-// FuzzPairs looks up entries in a corrupted section. Any pair that it finds must have been written, and a corrupt pair
-// must not make its entry look compacted.
+// FuzzPairs looks up entries in a corrupted footer section. A lookup must return only index/offset pairs that were written,
+// and must not mistake a corrupt pair for a compacted entry.
 func FuzzPairs(f *testing.F) {
 	f.Add(uint16(600), uint64(300), uint32(77), byte(4))
 	f.Add(uint16(1), uint64(0), uint32(3), byte(1))
@@ -176,7 +176,7 @@ func FuzzPairs(f *testing.F) {
 			}
 			return
 		}
-		want := (index + 2) / 6 // the first pair from index on
+		want := (index + 2) / 6 // the first pair at or after index
 		for i := range min(5, uint64(n)-min(want, uint64(n))) {
 			if i >= uint64(len(places)) || places[i] != (pair{6*(want+i) + 3, uint32(want + i)}) {
 				t.Fatalf("from %d: %v", index, places)

@@ -24,12 +24,12 @@ type Group struct {
 
 	tail         bounds // writer only: the bounds including staged requests
 	short        bool   // writer only: truncated, and not appended to since
-	possibleLoss error  // owned by recovery: corruption that may have destroyed all its entries; nil after a drop
+	possibleLoss error  // recovery only: corruption that may have destroyed all the group's entries; nil after a drop
 
 	mu       sync.RWMutex
 	bounds            // the durable entries
 	extents  []extent // locations of all entries, including released ones; ascending and disjoint
-	ingested []extent // where snapshot payloads are, in the order of their records
+	ingested []extent // locations of snapshot payloads, in record order
 	held     bool     // bodies were ingested, and Raft has not written since
 	corrupt  error
 	changed  uint64 // counts truncates and drops
@@ -79,7 +79,7 @@ type extent struct {
 // IsMonotonic tells Raft that entries follow each other without gaps.
 func (g *Group) IsMonotonic() bool { return true }
 
-// FirstIndex returns the first index that Raft sees, 0 for none.
+// FirstIndex returns the first index visible to Raft, or 0 if there are no entries.
 func (g *Group) FirstIndex() (uint64, error) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -89,7 +89,7 @@ func (g *Group) FirstIndex() (uint64, error) {
 	return g.released + 1, nil
 }
 
-// LastIndex returns the last index that Raft sees, 0 for none.
+// LastIndex returns the last index visible to Raft, or 0 if there are no entries.
 func (g *Group) LastIndex() (uint64, error) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -115,7 +115,7 @@ func (g *Group) GetLog(index uint64, entry *raft.Log) error {
 	return err
 }
 
-// retryIfCompacted repeats do while it fails with errGone, which means that compaction replaced a segment.
+// retryIfCompacted retries the callback while it returns errGone, which means that compaction replaced a segment.
 func (g *Group) retryIfCompacted(do func() error) error {
 	for {
 		if err := do(); !errors.Is(err, errGone) {
@@ -175,7 +175,7 @@ func (g *Group) used() bool {
 	return g.last > 0 || len(g.extents) > 0 || len(g.ingested) > 0 || g.corrupt != nil
 }
 
-// location is where an entry was when it was looked up.
+// location is an entry's position at lookup time.
 type location struct {
 	group    *Group
 	index    uint64
@@ -290,7 +290,7 @@ func (g *Group) markCorrupt(err error) (first bool) {
 	return g.markCorruptLocked(err)
 }
 
-// markCorruptAt is markCorrupt, but only if the group still uses the corrupt location.
+// markCorruptAt is like markCorrupt, but does nothing if the group no longer uses the corrupt location.
 func (g *Group) markCorruptAt(p *location, err error) (first, has bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -10,16 +10,16 @@ import (
 )
 
 const (
-	// holdWindowMax is the most that a Hold reads at once. The kernel's read-ahead does the rest.
+	// holdWindowMax is the maximum size of a Hold's read window. Further read-ahead is left to the kernel.
 	holdWindowMax = 128 << 10
 	// holdBodyBytes is the size up to which a Hold reads entries without allocating.
 	holdBodyBytes = 2 << 20
 )
 
-// Hold keeps a group's entries readable after their messages are settled, and reads them without filling the log's
-// caches. It pins whole segments, so they are neither freed nor copied while it lasts.
+// Hold keeps a group's entries readable after their messages are settled, and reads them without filling the log's caches. It
+// pins whole segments, which are neither freed nor compacted until Release.
 //
-// Everything that is live at any time after Group.Hold has returned stays readable until Release.
+// Any entry that is live at some point after Group.Hold returns stays readable until Release.
 type Hold struct {
 	group   *Group
 	through uint64 // the last entry that is held; guarded by group.mu
@@ -34,7 +34,7 @@ type Hold struct {
 	own, ingested []byte
 }
 
-// Hold holds all entries of the group, including future ones.
+// Hold returns a Hold that pins all entries of the group, including future ones.
 func (g *Group) Hold() *Hold {
 	h := &Hold{group: g, through: math.MaxUint64}
 	g.mu.Lock()
@@ -89,7 +89,7 @@ func (h *Hold) fetch(p location) (e raft.Log, fromDisk bool, err error) {
 	if offset, ok := h.find(p); ok && h.covers(offset) {
 		if e, err := p.seg.entryInto(h.buffer(p), nil, h.window[offset-h.base:], offset, p, h.limit); err == nil {
 			return e, true, nil
-		} // it extends past the window, or read will find it corrupt
+		} // the entry extends past the window, or is corrupt, which h.read will report
 	}
 	l.activity.reads.Begin()
 	e, err = h.read(p)
@@ -114,7 +114,7 @@ func (h *Hold) buffer(p location) []byte {
 	return *buf
 }
 
-// find returns the offset of an entry, if it was looked up together with an earlier one.
+// find returns the offset of an entry if the lookup of an earlier entry has already cached it.
 func (h *Hold) find(p location) (offset int64, ok bool) {
 	if p.seg != h.at.seg || p.ingested != h.at.ingested || p.changed != h.at.changed {
 		return 0, false

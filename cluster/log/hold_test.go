@@ -56,12 +56,12 @@ func TestAHoldKeepsSettledEntriesUntilItIsReleased(t *testing.T) {
 	})
 }
 
-// liveFunc reports no live entries, after it has called a function.
+// liveFunc is a log.Live that runs the function and then reports no live entries.
 type liveFunc func()
 
 func (f liveFunc) LiveEntries(uint64, uint64, func(uint64, []uint32) bool) { f() }
 
-// The hold starts while the compactor counts the live entries, or while it selects those to copy.
+// The Hold is taken while the compactor is counting live entries or selecting the entries to copy.
 func TestAHoldStopsACompactionThatHasBegun(t *testing.T) {
 	for query := 1; query <= 2; query++ {
 		synctest.Test(t, func(t *testing.T) {

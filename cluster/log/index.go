@@ -74,7 +74,7 @@ func (g *groupIndex) entry(index uint64, offset uint32, bytes int64) {
 	g.events = append(g.events, e)
 }
 
-// span starts a span. Of the entries in [first, last], only those added next have survived compaction.
+// span starts a span covering [first, last]. The caller then adds the entries in that range that survived compaction.
 func (g *groupIndex) span(first, last uint64) {
 	g.events = append(g.events, event{kind: kindSpan, first: first, last: last})
 }
@@ -136,7 +136,7 @@ func (e *event) cut(index uint64) {
 	e.count = uint32(at)
 }
 
-// find returns the event that has an entry, and the index where a later event takes over.
+// find returns the event that contains an entry, and the first index at which a later event overrides that event.
 func (x index) find(group, index uint64) (e event, next uint64, ok bool) {
 	g := x[group]
 	if g == nil {
@@ -235,7 +235,7 @@ func (e *event) pairPlaces(f File, seed uint32, index, next uint64, n int) ([]pa
 	return places, failed
 }
 
-// readPairs reads up to count pairs, skipping the first at pairs.
+// readPairs reads pairs[at:at+count] from the footer, or fewer pairs if the event ends earlier.
 func (e *event) readPairs(f File, seed uint32, at, count int) ([]pair, error) {
 	b := make([]byte, pairBytes*min(count, int(e.count)-at))
 	if err := readWritten(f, b, int64(e.section)+pairBytes*int64(at)); err != nil {

@@ -29,13 +29,13 @@ func (g *Group) bodyAgain(index uint64, fetch fetchFunc) (e raft.Log, fromDisk b
 	return e, fromDisk, err
 }
 
-// epochShift is the number of bits of a term below the recovery epoch. A force-recovered group starts a new epoch
-// with the data in this log.
+// epochShift is the bit position of the recovery epoch within a term. Forced recovery starts a new epoch from the data that
+// the group has in this log.
 const epochShift = 32
 
-// body reads the newest ingested body, or else the entry itself. An entry of a different term than the ingested
-// body was never committed, and an entry of the same term has the same content. An entry of a later recovery epoch
-// takes precedence, because the snapshot that the ingested body belongs to was never restored.
+// body reads the newest ingested body for index, falling back to the Raft entry. This is safe because a Raft entry with the
+// same term has the same content, and one with a different term was never committed. The exception is an entry from a later
+// recovery epoch, which takes precedence because the ingested body's snapshot was never restored.
 func (g *Group) body(index uint64, fetch fetchFunc) (e raft.Log, fromDisk bool, err error) {
 	ingested, ingestedDisk, err := g.ingestedBody(index, fetch)
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
@@ -48,7 +48,7 @@ func (g *Group) body(index uint64, fetch fetchFunc) (e raft.Log, fromDisk bool, 
 		own, ownDisk, errOwn = fetch(p)
 	}
 	if errOwn != nil && !errors.Is(errOwn, raft.ErrLogNotFound) {
-		return raft.Log{}, false, errOwn // it may belong to a later epoch
+		return raft.Log{}, false, errOwn // the unreadable entry may belong to a later epoch
 	}
 	if err == nil && (errOwn != nil || own.Term>>epochShift <= ingested.Term>>epochShift) {
 		return ingested, ingestedDisk, nil
@@ -110,14 +110,14 @@ const (
 	ingestBatchEntries = 1024
 )
 
-// Adopt ingests one body of a snapshot payload. The snapshot need not be restored yet. The body is stored as a
-// released entry, which Raft does not see. The log keeps payload, so the caller must not modify it. If the group
-// already has the entry with the same term, nothing changes. An entry with a different term was never committed,
-// and Payload then returns the ingested body. The body is durable when SyncAdopted returns. Run must be running.
+// Adopt ingests one body of a snapshot payload. The snapshot need not be restored yet. The body is stored as a released
+// entry, which Raft does not see. The log keeps payload, so the caller must not modify it. If the group already has the entry
+// with the same term, nothing changes. An entry with a different term was never committed, and Payload then returns the
+// ingested body. The body is durable when SyncAdopted returns. Run must be running.
 //
-// Nothing of the group is compacted until Raft writes to it again, because the state does not know the ingested
-// bodies before the snapshot is restored. After a restart, the entire payload must be ingested again, unless the
-// snapshot itself is durable.
+// Compaction skips the group until Raft writes to it again, because the state machine does not reference the ingested bodies
+// until the snapshot is restored. After a restart, the entire payload must be ingested again, unless the snapshot itself is
+// durable.
 func (g *Group) Adopt(index, term uint64, payload []byte) error {
 	g.mu.Lock()
 	g.held = true
@@ -155,7 +155,7 @@ func (g *Group) SyncAdopted() error {
 	return g.storeIngestedLocked()
 }
 
-// storeIngestedLocked passes the buffered bodies to the writer. If that fails, the transfer has failed.
+// storeIngestedLocked passes the buffered bodies to the writer. An error fails the whole snapshot transfer.
 func (g *Group) storeIngestedLocked() error {
 	logs := g.ingesting.logs
 	g.ingesting.logs, g.ingesting.bytes = nil, 0

@@ -97,7 +97,7 @@ func TestIngestedBodiesActAsReleasedEntries(t *testing.T) {
 	})
 }
 
-// The log has uncommitted entries at indexes for which a snapshot brings different bodies.
+// The log has uncommitted entries, and a snapshot contains different bodies for the same indexes.
 func TestIngestedBodyOverridesAnUncommittedEntry(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
@@ -148,8 +148,8 @@ func TestIngestedBodiesAreDurableAfterSync(t *testing.T) {
 	}
 }
 
-// When Raft deletes a log with an uncommitted tail, the tail counts as released although the state has not reached it.
-// Bodies ingested for those indexes must stay until Raft appends again.
+// When Raft deletes a log with an uncommitted tail, the tail counts as released although the state machine has not reached
+// those indexes. Bodies ingested for them must be kept until Raft appends again.
 func TestIngestedBodiesStayUntilRaftAppendsAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := start(t, memfs.New(1), dir, small)

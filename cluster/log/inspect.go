@@ -50,11 +50,11 @@ func (k kind) String() string {
 
 var errNoLog = errors.New("no log segments found in this directory")
 
-// Inspect describes a log directory without changing or locking it. If a node is running on it, files may be removed,
-// truncated or reused meanwhile, and a write in progress may look torn.
+// Inspect describes a log directory without changing or locking it. If a node is using the directory, files may be removed,
+// truncated or reused during the call, and a write in progress may look torn.
 //
-// With verify, Inspect reads every entry. Otherwise it reads as much as Open. Corruption is listed in the report. An
-// error means that the directory could not be inspected at all.
+// If verify is set, Inspect reads every entry. Otherwise it reads only what Open would read. Corruption is listed in the
+// report. An error means that the directory could not be inspected at all.
 func Inspect(fs FS, dir string, verify bool) (*Report, error) {
 	l := &Log{fs: fs, dir: dir, cfg: Config{}.withDefaults(), files: newFiles(fs, 16), groups: map[uint64]*Group{},
 		recent: newCache(0), ahead: newCache(0), compactWake: make(chan struct{}, 1)}

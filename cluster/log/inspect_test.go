@@ -99,7 +99,7 @@ func TestInspectFindsCorruption(t *testing.T) {
 	})
 }
 
-// Inspect only reads the real disk, whatever the file permissions allow.
+// Inspect never writes to a real disk, even if the file permissions allow it.
 func TestInspectWritesNothing(t *testing.T) {
 	folder := t.TempDir() + "/log"
 	l := start(t, log.OSFS(), folder, small)

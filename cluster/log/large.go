@@ -1,11 +1,10 @@
 package log
 
-// MaxEntryBytes is the largest entry that the log stores. One StoreLogs call always has room for
-// entries of this size in total.
+// MaxEntryBytes is the maximum size of an entry. A single StoreLogs call can always store entries that add up to this size.
 const MaxEntryBytes = maxBodyBytes
 
-// NeedsFor is Needs for a log that must accept entries of up to entryBytes. An entry that is larger
-// than a segment is allocated in addition to the spare segments.
+// NeedsFor is like Needs, for a log that must accept entries of up to entryBytes. An entry larger than a segment requires
+// disk space in addition to the spare segments.
 func (l *Log) NeedsFor(entryBytes int64) int64 {
 	if entryBytes <= l.cfg.SegmentBytes {
 		return l.Needs()

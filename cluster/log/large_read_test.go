@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
-// A disk that delivers a large entry slowly is not stalled.
+// A slow read of a large entry does not count as a disk stall.
 func TestLargeReadReportsProgress(t *testing.T) {
 	r := start(t, memfs.New(1), "log", log.Config{SegmentBytes: 1 << 20, CacheBytes: 1})
 	store(t, r.Log, 1, entries(1, 1, 1, 1, 13<<20))

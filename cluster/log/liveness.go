@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// queryMaxOrdinals limits the ordinals requested in one call of a Live, which may hold a lock during the call.
+	// queryMaxOrdinals limits the ordinals collected per LiveEntries call, because the callee may hold a lock.
 	queryMaxOrdinals = 16 << 10
 	queryMaxEntries  = 4 << 10
 
@@ -21,14 +21,14 @@ const (
 	sweepMax = 64 << 10
 
 	measuresMax = 64 // segments measured in one pass
-	samplesMax  = 16 // entries per group and segment that are thinned to estimate the savings
+	samplesMax  = 16 // entries per group and segment passed to Config.Thin to estimate the savings
 )
 
 // liveness is what the compactor knows about the live data in a segment that is no longer written to.
 type liveness struct {
 	known bool
 	need  int64 // estimated live bytes
-	live  count // the count when need was measured
+	live  count // the count at the time of that estimate
 
 	counted bool
 	last    count     // the most recent count
@@ -41,13 +41,13 @@ type count struct {
 	ordinals uint64 // live messages in those entries
 	kept     uint64 // entries that Raft needs
 	used     bool   // some group has data in the segment, live or not
-	pinned   bool   // holds data of a group whose liveness cannot be computed now, or that a Hold protects
+	pinned   bool   // contains data protected by a Hold, or data whose liveness cannot be computed now
 }
 
-// total returns a sum that decreases whenever data dies.
+// total returns the sum of the counters, which decreases whenever the live data shrinks.
 func (c count) total() uint64 { return c.entries + c.ordinals + c.kept }
 
-// fewer reports whether the count has dropped enough, from c to now, to justify a new measurement.
+// fewer reports whether the given count is far enough below c to justify measuring the segment again.
 func (c count) fewer(now count) bool {
 	was, is := c.total(), now.total()
 	return is < was-was/16 || now.entries+now.kept < c.entries+c.kept-(c.entries+c.kept)/16
@@ -75,7 +75,7 @@ func (g *Group) view() view {
 	}
 }
 
-// visitLive calls visit for the live entries of [first, last]. It requests a limited number per call of Live.
+// visitLive calls visit for each live entry in [first, last]. It queries Live in batches of limited size.
 func (v *view) visitLive(first, last uint64, visit func(index uint64, ordinals []uint32)) {
 	for more := true; more && first <= last; {
 		more = false
@@ -117,13 +117,13 @@ func (v *view) outline(cs counts) {
 	}
 }
 
-// count adds the group's live entries to cs, for the segments in asked.
+// count adds the group's live entries to cs, but only for the requested segments.
 func (v *view) count(cs counts, asked map[*segment]bool) {
 	if v.pinned {
 		return
 	}
 	for i := 0; i < len(v.extents); {
-		j := i // find a run of consecutive extents whose segments are in asked
+		j := i // find a run of consecutive extents in requested segments
 		for j < len(v.extents) && asked[v.extents[j].seg] && v.extents[j].first <= v.released {
 			j++
 		}
@@ -210,7 +210,7 @@ func (e *event) all(f File, seed uint32) ([]pair, error) {
 
 func comparePair(p pair, index uint64) int { return cmp.Compare(p.index, index) }
 
-// within returns the pairs of [first, last].
+// within returns the pairs whose index is in [first, last].
 func within(pairs []pair, first, last uint64) []pair {
 	from, _ := slices.BinarySearchFunc(pairs, first, comparePair)
 	to, there := slices.BinarySearchFunc(pairs, last, comparePair)
@@ -251,7 +251,7 @@ func (v *view) survivors(segs []*segment, files []File) ([]survivor, error) {
 	}
 	oldest := slices.Concat(own[:min(1, len(own))], bodies[:min(1, len(bodies))]) // filterLive overwrites its input
 	live := append(v.filterLive(own), v.filterLive(bodies)...)
-	// A Hold that starts after this check protects only entries that are still live, and those were all just selected.
+	// A Hold taken after this check is safe: it protects only live entries, and all live entries were just selected.
 	if slices.ContainsFunc(oldest, v.group.isHeld) {
 		return nil, errPinned
 	}
@@ -385,7 +385,7 @@ func (r *compactor) sample(f File, g *Group, live []survivor) (float64, error) {
 	return float64(after) / float64(before), nil
 }
 
-// read reads a survivor. A failed read marks its group corrupt.
+// read reads an entry that compaction must keep. A failed read marks the entry's group corrupt.
 func (r *compactor) read(f File, g *Group, c *survivor) (raft.Log, error) {
 	p := location{group: g, index: c.index, seg: c.seg, ingested: c.ingested}
 	e, err := r.try(f, p, c.offset)

@@ -23,26 +23,26 @@ type Config struct {
 	CacheBytes     int64         // memory for recent and read-ahead entries; default 48 MiB
 	ReadAheadBytes int           // read size for sequential readers; default 1 MiB
 	OpenFiles      int           // sealed segments kept open for reading; default 128
-	StallTimeout   time.Duration // a write or sync that takes longer ends Run; 60 s
+	StallTimeout   time.Duration // Run fails if a write or sync takes longer; default 60 s
 	ReclaimBytes   int64         // approximate bytes per second that compaction reads and writes; 64 MiB
 	ScrubBytes     int64         // approximate bytes per second that the scrubber reads; 4 MiB; negative: off
 	Logger         *slog.Logger
 
-	// Thin compacts a batch. It returns a payload in which the messages with these ascending ordinals can still be
-	// read, under the same ordinals. Without Thin, compaction keeps or removes entire entries.
+	// Thin compacts a batch. It returns a payload that retains the messages with the given ordinals, which are in ascending
+	// order, without renumbering them. If Thin is nil, compaction keeps or removes entire entries.
 	Thin func(payload []byte, ordinals []uint32) []byte
 
 	// OnCorrupt is called once when a read finds that a group is corrupt. It must not block. Corruption that Open finds
 	// is reported by Log.Corrupt instead.
 	OnCorrupt func(group uint64, err error)
 
-	// Spare reports whether a group can do without this node's replica while it resynchronizes. If it cannot,
-	// corruption found by the scrubber or the compactor does not mark the group corrupt. Nil means that every group
-	// can.
+	// Spare reports whether a group can tolerate losing the local replica while that replica resynchronizes. If not,
+	// corruption found by the scrubber or the compactor does not mark the group corrupt. A nil Spare counts as true for every
+	// group.
 	Spare func(group uint64) bool
 
-	// RepairRecords confines corruption to single records where possible. Reading such a record fails with
-	// ErrCorruptRecord, and the caller must handle Group.CorruptRecords. Without it, the whole group is corrupt.
+	// RepairRecords confines corruption to single records where possible. Reading such a record fails with ErrCorruptRecord,
+	// and the caller must handle Group.CorruptRecords. If false, the whole group is marked corrupt.
 	RepairRecords bool
 }
 
@@ -125,13 +125,13 @@ type Log struct {
 	wake        chan struct{} // signals that the queue is not empty
 	ended       chan struct{} // closed when err is set
 	offers      chan offer    // from the preallocator: the next segment
-	sealing     chan *segment // to the preallocator: segments that the writer has left
+	sealing     chan *segment // to the preallocator: finished segments to seal
 	used        chan used     // to the preallocator: files of removed segments
 	compactWake chan struct{} // signals that there may be something to compact
 	running     atomic.Bool
 	warned      atomic.Int64 // time of the last warning about file descriptors
 
-	start recovered // where the writer and the preallocator begin
+	start recovered // initial state of the writer and the preallocator
 	fresh bool
 }
 
@@ -169,7 +169,7 @@ func Open(fs FS, dir string, cfg Config) (*Log, error) {
 	corrupt := len(l.Corrupt())
 	l.stats.corruptions.Add(uint64(corrupt))
 	attrs := []any{"directory", dir, "segments", len(l.segments), "groups", len(l.Groups()), "duration", time.Since(began)}
-	if corrupt > 0 { // a search of the log for "corrupt" must not match a clean start
+	if corrupt > 0 { // keep the word "corrupt" out of the log output after a clean start
 		attrs = append(attrs, "corrupt_groups", corrupt)
 	}
 	cfg.Logger.Info("Raft log opened", attrs...)
@@ -179,8 +179,8 @@ func Open(fs FS, dir string, cfg Config) (*Log, error) {
 // Fresh reports whether the log has never been used, that is, whether Open found no segment.
 func (l *Log) Fresh() bool { return l.fresh }
 
-// Close fails all calls with ErrStopped, closes the files and releases the lock. Run must have returned. After a stall,
-// Close does not touch the disk and leaves the files and the lock to the process exit.
+// Close fails all calls with ErrStopped, closes the files and releases the lock. Run must have returned. After a stall, Close
+// does not touch the disk, so the files and the lock are released only when the process exits.
 func (l *Log) Close() error {
 	l.end(ErrStopped)
 	if errors.Is(l.err, ErrStalled) {
@@ -189,8 +189,8 @@ func (l *Log) Close() error {
 	return errors.Join(l.files.close(), l.lock.Close())
 }
 
-// Group returns the log of one group, which is empty if the group has stored nothing. While the log is Damaged, an
-// unknown group is corrupt until DropGroup, because all its entries may have been lost.
+// Group returns the log of one group, which is empty if the group has stored nothing. While Damaged returns an error, an
+// unknown group counts as corrupt until DropGroup, because all its entries may have been lost.
 func (l *Log) Group(id uint64) *Group {
 	l.mu.Lock()
 	defer l.mu.Unlock()

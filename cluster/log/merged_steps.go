@@ -25,8 +25,8 @@ func (p *mergedSteps) add(e event) {
 	}
 }
 
-// tail returns the last step and its span: the step itself, or the preceding span if the step releases a part of it.
-// Such a release keeps its meaning when the span is extended.
+// tail returns the last step and the trailing span, which is either the last step itself or the preceding span if the last
+// step releases part of that span. Extending the span does not change the meaning of such a release.
 func (p mergedSteps) tail() (last, span *step) {
 	n := len(p)
 	if n == 0 {
@@ -52,7 +52,7 @@ func (p *mergedSteps) span(first, last uint64) {
 
 func (p *mergedSteps) release(index uint64) {
 	if last, _ := p.tail(); last != nil && last.kind == kindRelease {
-		last.first = max(last.first, index) // head may have moved a later release forward
+		last.first = max(last.first, index) // mergedSteps.head may have moved a later release to the front
 		return
 	}
 	*p = append(*p, step{kind: kindRelease, first: index})
@@ -115,7 +115,7 @@ func (p *mergedSteps) head(released, firstLeft uint64) {
 	}
 }
 
-// survivors returns the elements of the sorted slice all that belong to step i and that no later step truncates.
+// survivors filters a sorted slice, returning the entries that belong to step i and are not truncated by a later step.
 func (p mergedSteps) survivors(i int, all []survivor) []survivor {
 	s := p[i]
 	last := s.last

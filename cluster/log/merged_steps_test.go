@@ -44,7 +44,7 @@ func history(rng *rand.Rand, n int) []event {
 	return events
 }
 
-// replica is the result of a replay: the valid entries, and the part of the history that each came from.
+// replica is the result of a replay. It maps each valid entry to the part of the history that wrote it.
 type replica struct {
 	bounds
 	from map[uint64]string

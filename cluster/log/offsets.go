@@ -2,7 +2,7 @@ package log
 
 import "encoding/binary"
 
-// offsetBlock is the number of offsets per block, and so the most that a lookup has to decode.
+// offsetBlock is the number of offsets per block. A lookup decodes at most one block.
 const offsetBlock = 64
 
 // offsetUnit is the alignment of offsets; see align.
@@ -30,7 +30,7 @@ func (o *offsets) add(offset uint32) {
 	o.count++
 }
 
-// each calls do for count offsets, skipping the first at offsets.
+// each passes the offsets at positions [at, at+count) to the callback.
 func (o *offsets) each(at, count int, do func(offset uint32)) {
 	var offset uint32
 	var steps []byte
@@ -48,7 +48,7 @@ func (o *offsets) each(at, count int, do func(offset uint32)) {
 	}
 }
 
-// cut keeps the first count offsets, at least one.
+// cut truncates the list to the given length, which must be at least 1.
 func (o *offsets) cut(count int) {
 	block := (count - 1) / offsetBlock
 	whole := block * offsetBlock

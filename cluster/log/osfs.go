@@ -105,7 +105,7 @@ func (f *osFile) Size() (int64, error) {
 	return info.Size(), nil
 }
 
-// extend replaces fallocate where it is missing. It reserves no blocks, and it never shrinks the file.
+// extend is the fallback for systems without fallocate. It reserves no blocks and never shrinks the file.
 func (f *osFile) extend(size int64) error {
 	has, err := f.Size()
 	if err != nil || has >= size {

@@ -2,7 +2,7 @@
 
 package log
 
-// Sync is that of os.File, which uses F_FULLFSYNC on macOS and so flushes the drive's cache.
+// Sync is promoted from os.File, which uses F_FULLFSYNC on macOS and so flushes the drive's cache.
 
 func (f *osFile) WriteV(bufs [][]byte, off int64) error {
 	for _, b := range bufs {

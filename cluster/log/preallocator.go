@@ -28,7 +28,7 @@ type preallocator struct {
 	queue []*segment // segments to seal; they wait while disk space or descriptors are lacking
 }
 
-// offer is the next segment for the writer, or why there is none.
+// offer holds the next segment for the writer, or the error that prevented its creation.
 type offer struct {
 	seg *segment
 	err error
@@ -65,8 +65,8 @@ func (k *preallocator) run(ctx context.Context) error {
 	return err
 }
 
-// make creates the next segment. Only a full disk is reported in the offer. It waits for a file descriptor if
-// necessary.
+// make creates the next segment, waiting for a file descriptor if necessary. A disk-full error is reported in the offer; any
+// other error is returned.
 func (k *preallocator) make(ctx context.Context) (offer, error) {
 	seg := k.spare
 	k.spare = nil
@@ -181,7 +181,7 @@ func (k *preallocator) seal(s *segment) error {
 	return nil
 }
 
-// sealed returns a copy of the index whose runs share their offsets with it.
+// sealed returns a copy of x. The offsets of runs are shared with x, not copied.
 func (x index) sealed() index {
 	c := make(index, len(x))
 	for id, g := range x {

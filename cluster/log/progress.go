@@ -15,7 +15,7 @@ type activity struct {
 	reads                stall.Tracker
 }
 
-// WriteProgress reports on appends, as stall.Source.Progress describes.
+// WriteProgress reports the progress of appends. See stall.Source.Progress.
 func (l *Log) WriteProgress() (completed uint64, pending bool) {
 	completed, pending = l.activity.writer.Progress()
 	if l.activity.awaitsSegment.Load() {
@@ -25,5 +25,5 @@ func (l *Log) WriteProgress() (completed uint64, pending bool) {
 	return completed, pending
 }
 
-// ReadProgress reports on reads of entries from disk, as stall.Source.Progress describes.
+// ReadProgress reports the progress of entry reads from disk. See stall.Source.Progress.
 func (l *Log) ReadProgress() (completed uint64, pending bool) { return l.activity.reads.Progress() }

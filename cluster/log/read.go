@@ -16,7 +16,7 @@ const (
 
 	readBuffersMax = 16
 
-	// readMax is the most that is read of an entry at once.
+	// readMax is the maximum size of a single read. Larger entries are read in parts.
 	readMax = 4 << 20
 )
 
@@ -129,7 +129,7 @@ func (g *Group) keep(p location, logs []*raft.Log) {
 	}
 }
 
-// places returns the locations of 1 to n entries, starting with p, and the offset by which all records end.
+// places returns the locations of 1 to n entries starting at p, and an upper bound for the end offset of any record.
 func (s *segment) places(f File, p location, n int) ([]pair, int64, error) {
 	s.mu.RLock()
 	limit, sealed := s.end, s.sealed
@@ -201,7 +201,7 @@ func (s *segment) entryInto(buf []byte, f File, b []byte, offset int64, p locati
 		if err := readWritten(f, body[n:min(n+readMax, len(body))], offset+headBytes+int64(n)); err != nil {
 			return raft.Log{}, fmt.Errorf("read segment %d: %w", s.number, err)
 		}
-		// Each part counts as a completed read, or a large entry would look like a stalled disk.
+		// Count each part as a completed read, so that reading a large entry does not look like a disk stall.
 		p.group.log.activity.reads.Begin()
 		p.group.log.activity.reads.End()
 	}
@@ -235,10 +235,10 @@ func (l *Log) reportCorruption(p location, err error) error {
 	return err
 }
 
-// reportBackgroundCorruption is reportCorruption for the scrubber and the compactor. It marks the group corrupt
-// only if the group can do without this replica. Otherwise the replica keeps serving its intact entries, until a
-// reader needs the corrupt one or the corruption is found again while the other replicas are healthy. The segment
-// is not compacted for a while.
+// reportBackgroundCorruption is like reportCorruption, for the scrubber and the compactor. It marks the group corrupt only if
+// the group can tolerate losing this replica. Otherwise the replica keeps serving its intact entries until a reader needs the
+// corrupt entry, or until the corruption is found again while the other replicas are healthy. Compaction of the segment is
+// postponed.
 func (l *Log) reportBackgroundCorruption(p location, err error) error {
 	if !errors.Is(err, ErrCorrupt) || p.group.check() != nil || l.cfg.Spare(p.group.id) {
 		return l.reportCorruption(p, err)

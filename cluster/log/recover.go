@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// recovered is where the writer and the preallocator begin.
+// recovered is the result of recovery: the initial state of the writer and the preallocator.
 type recovered struct {
 	tail  *segment   // the last segment with records
 	end   int64      // offset at which the records of tail end
@@ -92,7 +92,7 @@ func (g *Group) checkComplete() {
 	}
 }
 
-// spares removes the empty segments from the end of all. It zeroes one and keeps it as the spare.
+// spares removes trailing empty segments from the list. It zeroes one of them and keeps it as the spare.
 func (l *Log) spares(all []found) ([]found, error) {
 	var stray bool
 	for len(all) > 0 {
@@ -159,10 +159,10 @@ func (f *found) precedes(next *found) {
 	}
 }
 
-// settleTail syncs the valid records of the last segment, zeroes the rest, and prepares it for the writer.
+// settleTail syncs the valid records of the last segment, zeroes the rest, and prepares the segment for the writer.
 //
-// A corrupt segment is left unchanged. The writer starts a new one, whose begin record says how far this one may have
-// had records. The same applies to a segment with unreadable pages, where a write could fail or hide the corruption.
+// A segment that is corrupt or has unreadable pages is left unchanged; a write could fail or hide the corruption. The writer
+// starts a new segment, whose begin record gives the highest offset that the old records may have reached.
 func (l *Log) settleTail(seg *segment, sc *scan, proven int64) error {
 	for _, part := range sc.readable(proven, sc.end) {
 		if err := l.rewrite(seg, part.from, part.to); err != nil {
@@ -210,7 +210,7 @@ func (l *Log) clean(seg *segment, end int64) error {
 	})
 }
 
-// walk calls do for consecutive chunks of [from, to), and then syncs the file.
+// walk passes consecutive chunks of [from, to) to the callback, and then syncs the file.
 func (l *Log) walk(seg *segment, from, to int64, do func(f File, b []byte, at int64) error) error {
 	f, err := l.files.acquire(seg)
 	if err != nil {
@@ -317,9 +317,9 @@ func (g *Group) replay(seg *segment, k kind, first, last uint64) {
 	g.appendedLocked(seg, first, last-first+1)
 }
 
-// markAllCorrupt marks all groups known so far corrupt, because the owner of the lost records is unknown. A group
-// that is empty after a drop may have restarted in the lost records, so it is suspect until replay finds its first
-// entry or another drop.
+// markAllCorrupt marks all groups known so far corrupt, because the owner of the lost records is unknown. A dropped group
+// that appears empty may have had new entries among the lost records, so it is suspect until replay finds its first entry or
+// another drop.
 func (l *Log) markAllCorrupt(err error) {
 	l.unattributed = errors.Join(l.unattributed, err)
 	for _, g := range l.groups {

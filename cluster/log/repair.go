@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
-// corruptRecordsMax bounds a group's list of corrupt records. Further ones are listed when they are read again.
+// corruptRecordsMax limits a group's list of corrupt records. A record that does not fit is added by a later read.
 const corruptRecordsMax = 1024
 
 var (
@@ -26,7 +26,7 @@ var (
 type CorruptRecord struct {
 	at     location
 	offset int64
-	head   head // zero if the head is corrupt or the disk cannot read the record; it cannot be overwritten then
+	head   head // zero if the head is corrupt or the record is unreadable; such a record cannot be overwritten
 }
 
 // Index returns the index of the entry.
@@ -35,7 +35,7 @@ func (r *CorruptRecord) Index() uint64 { return r.at.index }
 // Term returns the term of the entry, or 0 if the record is beyond repair.
 func (r *CorruptRecord) Term() uint64 { return r.head.term }
 
-// CorruptRecords lists the group's corrupt records that were found and are still part of its log.
+// CorruptRecords returns the known corrupt records that are still part of the group's log.
 func (g *Group) CorruptRecords() []*CorruptRecord {
 	g.mu.RLock()
 	records := slices.Clone(g.corruptRecords)
@@ -76,7 +76,7 @@ func (p *location) current() bool {
 	return p.group.hasLocked(p)
 }
 
-// Forget removes the record from CorruptRecords, because it is no longer needed.
+// Forget removes a record that is no longer needed from CorruptRecords.
 func (r *CorruptRecord) Forget() {
 	g := r.at.group
 	g.mu.Lock()
@@ -93,9 +93,9 @@ func (r *CorruptRecord) Restore(body []byte) error {
 	return r.overwrite(patch{r.offset + headBytes, body})
 }
 
-// Replace durably stores a copy of the entry that was compacted differently. The copy must have all live messages.
-// Replace returns ErrCopyDiffers if it is larger than the record, or if Raft has not released the entry. The
-// extensions, which only Raft reads, pad the record to its former size.
+// Replace durably overwrites the record with a differently compacted copy, which must contain all live messages. It returns
+// ErrCopyDiffers if the copy is larger than the record, or if Raft has not released the entry. The Extensions field, which
+// only Raft reads, is used to pad the record to its original size.
 func (r *CorruptRecord) Replace(payload []byte) error {
 	h := r.head
 	if h.kind == 0 || len(payload) > int(h.bodyBytes) || (!r.at.ingested && r.at.index > r.at.group.view().released) {
@@ -125,9 +125,9 @@ func (r *CorruptRecord) overwrite(patches ...patch) error {
 	return nil
 }
 
-// Reconstruct returns the entry with the single bit flip that makes its checksum match, or ErrCorruptRecord if there is
-// none. In a 1 MiB entry, wider corruption gives a false match 1 time in 512. The result is therefore not stored, and
-// its message bodies must not be served.
+// Reconstruct looks for a single flipped bit that explains the checksum mismatch, and returns the corrected entry or
+// ErrCorruptRecord. In a 1 MiB entry, multi-bit corruption gives a false match 1 time in 512. The result is therefore not
+// stored, and its message bodies must not be served.
 func (r *CorruptRecord) Reconstruct() (raft.Log, error) {
 	files := r.at.group.log.files
 	f, err := files.acquire(r.at.seg)
@@ -183,7 +183,7 @@ func (l *Log) isolate(p location, cause error) error {
 	return fmt.Errorf("segment %d at offset %d: %w", p.seg.number, r.offset, ErrCorruptRecord)
 }
 
-// diagnose reads p again, and returns its record if that is corrupt. An error means that the footer is unusable.
+// diagnose rereads the record at p and returns it if it is corrupt. An error means that the footer is unusable.
 func diagnose(f File, p location) (*CorruptRecord, error) {
 	if p.index == 0 {
 		_, _, err := p.seg.catalog(f, p.group.id)

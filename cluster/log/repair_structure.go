@@ -14,8 +14,8 @@ type patch struct {
 	data   []byte
 }
 
-// repairStructure corrects the record heads of a segment and, if withFooter is set, its footer. Neither needs
-// another replica. It reports whether it changed the file. Corruption that remains is found by the next read.
+// repairStructure corrects a segment's record heads and, if withFooter is set, its footer, using only local data. It reports
+// whether it changed the file. Any remaining corruption is detected by the next read.
 func (l *Log) repairStructure(seg *segment, withFooter bool) (changed bool) {
 	f, err := l.files.acquire(seg)
 	var patches []patch
@@ -38,7 +38,7 @@ func (l *Log) repairStructure(seg *segment, withFooter bool) (changed bool) {
 	return false
 }
 
-// structurePatches follows the chain of records as far as their heads are intact or can be corrected.
+// structurePatches returns the patches for a segment. It walks the records until a head cannot be corrected.
 func (s *segment) structurePatches(f File, withFooter bool) (patches []patch, err error) {
 	size, err := f.Size()
 	if err != nil {
@@ -98,8 +98,8 @@ func (s *segment) footerPatches(f File, x index, end int64, stored head) (patche
 	return patches, nil
 }
 
-// correctHead changes the one byte of b that makes it a valid head, if there is one. Wider corruption passes this
-// test 3 times in a million, so the caller must also verify the body that the head describes.
+// correctHead tries to turn b into a valid head by changing a single byte. Multi-byte corruption gives a false match 3 times
+// in a million, so the caller must also verify the record's body.
 func correctHead(b []byte, seed uint32) (head, bool) {
 	for i, stored := range b {
 		for value := range 256 {
@@ -127,8 +127,8 @@ func (s *scanner) hasBody(pos int64, h *head) bool {
 	return sum == h.bodyCRC
 }
 
-// overwrite writes and syncs patches in order. The caller has acquired the segment, so its file is not reused. The
-// file is opened again, because a failed sync is reported once per descriptor and the writer must not miss one.
+// overwrite writes and syncs patches in order. The caller has acquired the segment, so its file is not reused. It uses a
+// separate descriptor, because a sync error is reported once per descriptor and the writer must not miss it.
 func (l *Log) overwrite(seg *segment, patches ...patch) error {
 	seg.faulty.Store(true)
 	f, err := l.fs.Open(seg.name)

@@ -73,7 +73,7 @@ func flipInEntry(t *testing.T, disk *memfs.FS, index uint64) {
 	}
 }
 
-// A log without RepairRecords reads files as the earlier releases do.
+// A log opened without RepairRecords stands in for an older release, because it reads files the same way.
 func TestBackgroundReadsFindCorruptRecordsAndRepairsKeepTheFormat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)

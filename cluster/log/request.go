@@ -24,8 +24,8 @@ const (
 	requestIngest
 )
 
-// request is an operation for the writer. The caller encodes it and computes the body checksums. The writer stamps the
-// heads and writes it.
+// request is an operation for the writer. The caller encodes the records and computes the body checksums. The writer
+// completes the heads (see stamp) and writes the records.
 type request struct {
 	kind     requestKind
 	group    *Group
@@ -38,7 +38,7 @@ type request struct {
 	done   chan error
 }
 
-// frame is one record of a request. It consists of buf[head:cut], then direct, then the following bytes of buf.
+// frame is one record of a request. Its bytes are buf[head:cut], then frame.direct, then the bytes after cut in buf.
 type frame struct {
 	head, cut int
 	direct    []byte
@@ -76,7 +76,7 @@ func (l *Log) recycle(r *request) {
 
 var padding [blockBytes]byte
 
-// encode makes the records of entries that must follow each other, or of ingested bodies.
+// encode encodes logs as records. They must be either consecutive Raft entries or ingested bodies.
 func (r *request) encode(kind requestKind, logs []*raft.Log) error {
 	r.kind, r.logs = kind, logs
 	for i, e := range logs {

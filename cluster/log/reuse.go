@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// The files of removed segments are reused for new segments, without being erased. A sync takes half as long when the
-// file system has no allocation metadata to update. It also does not have to wait for freed blocks to be trimmed (mount
-// option discard).
+// The files of removed segments are reused for new segments, without being erased. A sync takes half as long when the file
+// system has no allocation metadata to update. Reuse also avoids waiting for freed blocks to be trimmed on file systems
+// mounted with "discard".
 const (
 	usedMax    = 2               // maximum number of files kept for reuse
 	usedFor    = 5 * time.Second // how long a file is kept before it is deleted
@@ -60,7 +60,7 @@ func (r *compactor) remove(segs []*segment, files []File) error {
 		l.used <- u // cannot block: there is capacity, and no other sender
 	}
 	for _, i := range large {
-		if l.files.alone(segs[i]) { // otherwise the last reader's Close frees it all at once
+		if l.files.alone(segs[i]) { // otherwise the whole file is freed when its last reader closes it
 			r.shrink(files[i], segs[i].name, segs[i].size)
 		}
 	}
@@ -73,7 +73,7 @@ func (r *compactor) reusable(s *segment) bool {
 	return s.size >= segment/2 && s.size <= segment+r.shrinkStep() && s.sealed && !s.lost && !s.faulty.Load()
 }
 
-// removeExpired removes the recycled files that no new segment needed in time.
+// removeExpired deletes the files that were kept for reuse but not reused in time.
 func (r *compactor) removeExpired() error {
 	for range len(r.l.used) {
 		select {
@@ -85,7 +85,7 @@ func (r *compactor) removeExpired() error {
 			if err := r.discard(u.name); err != nil {
 				return fmt.Errorf("remove recycled segment file: %w", err)
 			}
-		default: // the preallocator was faster
+		default: // the preallocator has already taken the file
 		}
 	}
 	return nil

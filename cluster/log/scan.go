@@ -14,12 +14,12 @@ import (
 
 const scanWindow = 1 << 20
 
-// scan is the result of reading a segment's records, before it is known how far they were synced.
+// scan is the raw result of reading a segment's records. It may still include an unsynced tail.
 type scan struct {
 	items  []item
 	synced int64 // highest synced offset in any intact record
 	end    int64 // offset after the last record
-	stray  bool  // parts of this segment's records lie after end
+	stray  bool  // fragments of this segment's records follow the end offset
 	short  bool  // the file is truncated
 
 	unread []int64 // pages that the disk cannot read, ascending
@@ -56,7 +56,7 @@ type scanner struct {
 	unread map[int64]bool // pages that the disk cannot read
 }
 
-// window returns n bytes at pos, fewer at the end of the file; n is at most scanWindow/2.
+// window returns n bytes at pos, or fewer at the end of the file. n must not exceed scanWindow/2.
 func (s *scanner) window(pos int64, n int) ([]byte, error) {
 	n = int(min(int64(n), s.size-pos))
 	if n <= 0 {
@@ -74,7 +74,7 @@ func (s *scanner) window(pos int64, n int) ([]byte, error) {
 	return s.buf[at : at+int64(n)], nil
 }
 
-// fill reads the window. It zeroes and records unreadable pages.
+// fill reads the window from the file. Unreadable pages are added to s.unread and replaced with zeros in the buffer.
 func (s *scanner) fill() error {
 	if !s.misses(s.from, s.from+int64(len(s.buf))) {
 		if err := readFull(s.f, s.buf, s.from); !unreadable(err) {
@@ -199,9 +199,9 @@ func scanSegment(f File, seed uint32, size int64) (*scan, error) {
 	return out, nil
 }
 
-// checkUnreadableGap records whether unreadable pages in [pos, at), where no intact record begins, may have held
-// records. Such records could have shown that they, or earlier ones, were synced. Zeros at pos prove that there
-// were none: that sector was not written again after the previous record, and records leave no gaps.
+// checkUnreadableGap notes whether unreadable pages in the gap [pos, at) may hide records. No intact record starts in the
+// gap, but a hidden record could have proved that data was synced. Zeros at pos rule out hidden records, because records are
+// contiguous and that sector was not written again after the previous record.
 func (s *scanner) checkUnreadableGap(out *scan, pos, at int64) error {
 	end := s.missed(pos, at)
 	if end == 0 {
@@ -232,11 +232,11 @@ func (s *scan) add(pos int64, h *head, bodyOK, unread bool) {
 	s.synced = max(s.synced, int64(h.synced))
 }
 
-// bound returns the offset below which nothing may be missing, because the data was or may have been synced.
+// bound returns the offset up to which data may have been synced. Data missing below it counts as corruption.
 func (s *scan) bound() int64 { return max(s.synced, s.blind) }
 
-// cut drops the torn tail and reports whether there was one. The tail starts at the first bad item at or above the
-// synced offset. An unreadable item does not start it, because it may be the last record that was synced.
+// cut drops the torn tail and reports whether there was one. The tail starts at the first bad item at or above the synced
+// offset. Unreadable items are skipped, because such an item may be the last synced record.
 func (s *scan) cut() bool {
 	for i, it := range s.items {
 		if it.state != intact && !it.unread && it.at >= s.bound() {

@@ -48,7 +48,7 @@ func (s *scrubber) run(ctx context.Context) {
 	}
 }
 
-// due returns the least recently verified segment, if it is due.
+// due returns the least recently verified segment if it needs scrubbing, or nil.
 func (s *scrubber) due() (next *segment) {
 	s.l.mu.Lock()
 	segments := slices.Clone(s.l.segments)
@@ -65,7 +65,7 @@ func (s *scrubber) due() (next *segment) {
 	return next
 }
 
-// check verifies a segment. For a wrong checksum, it determines which group owns the record and whether it is live.
+// check verifies a segment. On a checksum mismatch, it finds the record's group and checks whether the record is live.
 func (s *scrubber) check(ctx context.Context, seg *segment) {
 	defer func() {
 		seg.mu.Lock()

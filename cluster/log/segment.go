@@ -32,13 +32,13 @@ var segmentMagic = []byte("WARRENLG")
 // ErrNewer means that a newer version of Warren has written the directory.
 var ErrNewer = errors.New("log directory was written by a newer version")
 
-// ErrCorrupt says that entries which were once on disk are corrupt or gone.
+// ErrCorrupt means that previously stored entries are corrupt or missing.
 var ErrCorrupt = errors.New("log is corrupt")
 
 // segment is one file of the log. Fields without a lock are set before the segment is shared.
 type segment struct {
 	number     uint64
-	through    uint64 // the last segment that it replaces
+	through    uint64 // number of the last segment that this segment replaces
 	generation uint32 // number of times that its oldest content was compacted
 
 	nonce uint64
@@ -46,7 +46,7 @@ type segment struct {
 	name  string
 	// allocated is the initial size of the file.
 	allocated int64
-	recycled  bool // its file held another segment, so its blocks were written before
+	recycled  bool // the file is reused, so its blocks have been written before
 
 	lost bool // has corruption that cannot be attributed to a group; compaction preserves this
 	left bool // corrupt or partly unreadable, so it is never written to or sealed
@@ -57,7 +57,7 @@ type segment struct {
 	size      int64     // file size
 	sealed    bool      // nothing is written to it any more
 	checked   time.Time // when it was last fully read or written; zero if not since Open
-	corruptAt time.Time // when corruption was last found that its group had to tolerate
+	corruptAt time.Time // when corruption was last found but the affected group could not be marked corrupt
 	liveness  liveness
 
 	faulty atomic.Bool // corruption was found, so the file is not reused
@@ -70,7 +70,7 @@ func newSegment(dir string, number, nonce uint64, allocated int64) *segment {
 	return newCompacted(dir, number, number, 0, nonce, allocated)
 }
 
-// newCompacted returns a segment that replaces the segments from number to through.
+// newCompacted returns a segment that replaces the segments in the range [number, through].
 func newCompacted(dir string, number, through uint64, generation uint32, nonce uint64, allocated int64) *segment {
 	var b [16]byte
 	binary.LittleEndian.PutUint64(b[:], number)

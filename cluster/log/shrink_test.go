@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
-// freeing is a file system that records the size of a removed file when it is freed, which is at its last Close.
+// freeing is a file system that records a removed file's size at its last Close, when the space is freed.
 type freeing struct {
 	log.FS
 	mu      sync.Mutex
@@ -52,7 +52,7 @@ func (f freeingFile) Close() error {
 	return errors.Join(err, f.File.Close())
 }
 
-// Freeing 64 MiB at once would block every sync on the disk meanwhile.
+// Freeing 64 MiB in one step would block all syncs on the disk until it finished.
 func TestRemovedFilesAreFreedInSteps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &freeing{FS: memfs.New(1), removed: map[string]bool{}}

@@ -24,7 +24,7 @@ type Stats struct {
 	Judging     time.Duration // how long the last liveness computation took
 	Scrubbed    uint64        // bytes read by the scrubber
 	Damages     uint64        // records and groups found corrupt, by Open or since
-	Full        bool          // no space for the next segment; the log takes entries until this one is full
+	Full        bool          // no space for a new segment; entries are accepted until the active segment is full
 }
 
 // spareSegments is the number of segments that Needs counts: the preallocated one, one as the target of a compaction,

@@ -80,8 +80,8 @@ func TestUnreadableSectorInTheTailAffectsOnlyItsGroup(t *testing.T) {
 	}
 }
 
-// Whichever sector is unreadable, the node starts and no group loses data silently. Records that may have begun in the
-// sector could belong to any group, and could have been synced.
+// Whichever sector is unreadable, the node starts and no group loses data silently. The sector may hide synced records of any
+// group.
 func TestUnreadableTailSectorCausesNoSilentLoss(t *testing.T) {
 	w := writeGroups(t, 40, 300)
 	for at := int64(0); at < w.end; at += 512 {
@@ -117,8 +117,8 @@ func TestUnreadableTailSectorCausesNoSilentLoss(t *testing.T) {
 	}
 }
 
-// An unreadable sector causes no silent loss after a crash during a write either, when no record may prove yet that the
-// previous write was synced.
+// An unreadable sector causes no silent loss even after a crash during a write, when there may be no record yet to prove that
+// the previous write was synced.
 func TestUnreadableSectorAfterACrashCausesNoSilentLoss(t *testing.T) {
 	corrupt, well := 0, 0
 	for seed := range uint64(200) {

@@ -11,12 +11,12 @@ import (
 	"github.com/warrenmq/warren/cluster/log/internal/watchdog"
 )
 
-// writeMax is the most that is written before a sync: a slow disk then still shows progress
-// and is not taken for a stalled one. One request may be larger; it is synced in parts.
+// writeMax is the maximum number of bytes written between syncs, so that a slow disk still shows progress and is not reported
+// as stalled. A larger request is synced in parts.
 const writeMax = 4 << 20
 
 const (
-	// markDelay is the longest time from a sync to its mark, and the shortest time between two marks.
+	// markDelay is the maximum delay from a sync to its mark record, and the minimum interval between mark records.
 	markDelay = 20 * time.Millisecond
 
 	// A sync is slower when it writes to a preallocated block for the first time, because the file system must
@@ -128,8 +128,8 @@ func (w *writer) stage(ctx context.Context, r *request) error {
 		r.done <- err
 		return nil
 	case err != nil:
-		// Raft assumes that truncated entries still exist until others replace them (raft.appendEntries). A node that
-		// cannot store the replacements must therefore stop.
+		// Raft assumes that truncated entries still exist until new entries replace them (raft.appendEntries). A node that
+		// cannot store the new entries must therefore stop.
 		return err
 	}
 	if k != 0 {
@@ -154,14 +154,14 @@ func (w *writer) stage(ctx context.Context, r *request) error {
 	return nil
 }
 
-// replaces reports whether the request may hold the replacements for truncated entries. It does not if the whole log
-// was deleted and the request continues after it, because a snapshot then covered the deleted entries.
+// replaces reports whether the request's entries may replace truncated entries. It returns false if the whole log was deleted
+// and the new entries follow the deleted range, which means that a snapshot covers that range.
 func (r *request) replaces() bool {
 	t := r.group.tail
 	return r.kind == requestAppend && (t.released != t.last || r.logs[0].Index <= t.last)
 }
 
-// plan returns the control record, if any, that the request consists of or needs before its entries.
+// plan returns the control record to write for the request, if any. For an append, the record precedes the entries.
 func (r *request) plan() (kind, uint64, error) {
 	t := r.group.tail
 	switch r.kind {
@@ -198,7 +198,7 @@ func (r *request) plan() (kind, uint64, error) {
 // full disk, or nothing could ever be compacted.
 func controlRoom(size int64) int64 { return min(64<<10, size/16) }
 
-// room ensures that bytes fit in the active segment, switching to the next segment if necessary.
+// room ensures that the active segment has space for the given size, switching to the next segment if necessary.
 func (w *writer) room(ctx context.Context, bytes int64, stores bool) error {
 	if w.file != nil {
 		free := w.seg.size - w.pos
@@ -235,7 +235,7 @@ func (w *writer) room(ctx context.Context, bytes int64, stores bool) error {
 	return w.enter(ctx, next, file)
 }
 
-// await takes the preallocator's offer.
+// await waits for the next segment from the preallocator.
 func (w *writer) await(ctx context.Context) error {
 	if w.ready != nil {
 		return nil
@@ -259,7 +259,7 @@ func (w *writer) enter(ctx context.Context, next *segment, file File) error {
 		old.mu.Lock()
 		old.end = w.pos
 		old.mu.Unlock()
-		if w.file != nil { // nil: a segment that was sealed, or corrupt, before this start
+		if w.file != nil { // nil if Open found the segment already sealed or corrupt
 			w.l.files.release(old)
 			select {
 			case w.l.sealing <- old:

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/cluster/log/memfs"
 )
 
-// writeCounter counts the writes to opened files, and those that go beyond all earlier ones.
+// writeCounter counts all writes to opened files, and separately the writes that reach a new highest offset.
 type writeCounter struct {
 	log.FS
 	writes, extending, end atomic.Int64
@@ -65,7 +65,7 @@ func TestSmallAppendsCostOneWriteAndMostlyOverwrite(t *testing.T) {
 	})
 }
 
-// Without the mark, corruption of the last write would look like a write that was never acknowledged.
+// Without the mark record, corruption of the last write would look like a torn, unacknowledged write.
 func TestCorruptionOfTheLastWriteIsDetectedAfterAKill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)

@@ -159,7 +159,7 @@ func within(t testing.TB, limit time.Duration, what string, holds func() bool) t
 	}
 }
 
-// sees waits until each of nodes has exactly these live members.
+// sees waits until every given node reports exactly the live members in want.
 func sees(t testing.TB, limit time.Duration, nodes []*node, want ...string) time.Duration {
 	t.Helper()
 	return within(t, limit, fmt.Sprintf("living members %v", want), func() bool {
@@ -187,7 +187,7 @@ func trio(t testing.TB, net *memnet.Network) (a, b, c *node) {
 func bubble(t *testing.T, test func(t *testing.T, net *memnet.Network)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		// memberlist's probes and streams run until their timeouts after it stops, and virtual time ends with the test.
+		// Probes and streams outlive memberlist's shutdown. Let them time out before the test ends and virtual time stops.
 		t.Cleanup(func() { time.Sleep(2 * streamTimeout) })
 		net := memnet.New(1)
 		net.SetDelay(200*time.Microsecond, time.Millisecond)

@@ -25,13 +25,13 @@ const (
 	rejoinInterval = 5 * time.Second
 	// calmInterval is how often seeds are resolved when no member is missing.
 	calmInterval = 30 * time.Second
-	// leaveTimeout bounds leaving the gossip cluster at the end of Run.
+	// leaveTimeout limits how long Run waits to leave the gossip cluster at shutdown.
 	leaveTimeout = time.Second
 	// announceTimeout limits the wait for a metadata update to be broadcast.
 	announceTimeout = time.Second
-	// streamTimeout bounds one exchange of full state, its dial included.
+	// streamTimeout is the timeout for one full state exchange, including the dial.
 	streamTimeout = 3 * time.Second
-	// joinsAtOnce bounds the exchanges of full state that one round runs in parallel.
+	// joinsAtOnce is the maximum number of concurrent full state exchanges in a rejoin round.
 	joinsAtOnce = 8
 )
 
@@ -41,8 +41,8 @@ type Config struct {
 	Incarnation string // 16 lower-case hex digits, created with the data directory
 	Epoch       uint64 // increases with each start of the process
 
-	// ClusterID returns the id of the cluster that the node belongs to, "" before
-	// it has one. It is called by New, Run and UpdateClusterID; nil means "".
+	// ClusterID returns the ID of the node's cluster, or "" if the node has not joined one yet. It is called by New, Run and
+	// UpdateClusterID. A nil function is treated as returning "".
 	ClusterID func() string
 
 	// Superseded, if set, is called when gossip shows a running process of this node with a higher
@@ -59,8 +59,8 @@ type Config struct {
 	Zone     string
 	Version  string
 
-	// Seeds lists where to look for other nodes: host:port, host (with the port of BindAddr), or file:/path with one of
-	// these per line. A DNS name expands to all its addresses. Names and files are reread in every round.
+	// Seeds lists where to look for other nodes: host:port, host (with the port of BindAddr), or file:/path with one address
+	// per line. A DNS name expands to all its IPs. Names and files are looked up again in every rejoin round.
 	Seeds []string
 
 	Key []byte // 32-byte gossip encryption key; if empty, only loopback is allowed

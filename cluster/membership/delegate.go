@@ -39,7 +39,7 @@ func read(n *memberlist.Node) (Member, error) {
 	return m, nil
 }
 
-// examine decodes and checks a node, and logs a refusal.
+// examine decodes and validates a node. If the node is refused, it logs the reason.
 func (d *delegate) examine(n *memberlist.Node) (Member, error) {
 	m, err := read(n)
 	if err != nil {
@@ -61,7 +61,7 @@ func (d *delegate) examine(n *memberlist.Node) (Member, error) {
 func (d *delegate) NotifyAlive(n *memberlist.Node) error {
 	m, err := d.examine(n)
 	if why, ok := err.(*refusal); ok && why.reason == otherCluster {
-		d.table.drop(m.ID) // it was admitted before both nodes had a cluster ID
+		d.table.drop(m.ID) // the member was admitted while it or this node still had no cluster ID
 	}
 	return err
 }
@@ -116,7 +116,7 @@ func (d *delegate) NotifyConflict(existing, other *memberlist.Node) {
 		"node", existing.Name, "address", existing.Address(), "refused_address", other.Address())
 }
 
-// NotifyJoin is called when a node that NotifyAlive has admitted is alive.
+// NotifyJoin is called when a node joins, after NotifyAlive has admitted it.
 func (d *delegate) NotifyJoin(n *memberlist.Node) {
 	if m, err := read(n); err == nil {
 		d.table.alive(m)
@@ -153,8 +153,8 @@ func (d *delegate) NodeMeta(limit int) []byte {
 	return b
 }
 
-// The leave notice is Warren's only custom gossip message. It distinguishes a node that shuts down from one
-// that failed, which memberlist knows but does not expose.
+// The leave notice is Warren's only custom gossip message. It distinguishes a graceful shutdown from a failure. memberlist
+// tracks that difference but does not expose it.
 const (
 	leaveNoticeVersion = 1
 	leaveNoticeKind    = 1

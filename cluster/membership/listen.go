@@ -14,8 +14,8 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// socketTransport wraps memberlist's transport so that a context closes its streams. Shutdown then does not wait for a
-// silent peer.
+// socketTransport wraps memberlist's transport and closes its streams when a context is canceled, so that shutdown does not
+// wait for an unresponsive peer.
 type socketTransport struct {
 	*memberlist.NetTransport
 	dial    dialFunc
@@ -28,7 +28,7 @@ func (t *socketTransport) StreamCh() <-chan net.Conn { return t.streams }
 
 // Shutdown implements memberlist.Transport.
 func (t *socketTransport) Shutdown() error {
-	defer t.end() // afterward, because Shutdown waits until accepted connections are handed off
+	defer t.end() // must run last, because Shutdown waits until accepted connections are handed off
 	return t.NetTransport.Shutdown()
 }
 
@@ -50,8 +50,8 @@ func (m *Membership) listen(ctx context.Context, g *memberlist.Config, logger *l
 	if err != nil {
 		return err
 	}
-	// TCP and UDP need the same port; when the kernel picks it for TCP, it may be
-	// taken for UDP.
+	// TCP and UDP must use the same port. A port that the kernel picks for TCP may already be in use for UDP, so retry in
+	// that case.
 	attempts := 1
 	if port == 0 {
 		attempts = 10
@@ -103,7 +103,7 @@ func (m *Membership) dialer(ctx context.Context) dialFunc {
 	return dial
 }
 
-// boundConn unregisters from its context when it is closed.
+// boundConn is a connection tied to a context. Close unregisters the context's cancellation callback.
 type boundConn struct {
 	net.Conn
 	release func() bool
@@ -182,8 +182,8 @@ func (m *Membership) oneAddr(ctx context.Context, host string) (netip.Addr, erro
 	return ips[0], nil
 }
 
-// interfaceAddr chooses the address of this machine that others most likely reach:
-// a private IPv4 one, else any other that is neither loopback nor link-local.
+// interfaceAddr returns the local address most likely to be reachable from other nodes. It prefers a private IPv4 address,
+// and falls back to any address that is neither loopback nor link-local.
 func interfaceAddr() (netip.Addr, error) {
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {

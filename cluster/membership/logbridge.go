@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// logBridge receives memberlist's own log. Most lines are about single packets and probes, and are logged at
-// debug level. Those that matter to an operator become throttled warnings.
+// logBridge forwards memberlist's log output. Most lines concern single packets and probes, and are logged at debug level.
+// Lines that matter to an operator become rate-limited warnings.
 type logBridge struct{ log *throttledLog }
 
 // notOurs lists substrings of memberlist's messages about gossip that is unencrypted or uses another key. memberlist
@@ -29,7 +29,7 @@ func wrongSecret(text string) bool {
 	return false
 }
 
-// Write takes one line "[LEVEL] memberlist: text".
+// Write logs one line of the form "[LEVEL] memberlist: text".
 func (b *logBridge) Write(line []byte) (int, error) {
 	text := string(bytes.TrimSpace(line))
 	from, hasSender := sender(text)

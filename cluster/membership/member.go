@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// Member is a node as gossip knows it.
+// Member describes a node as reported by gossip.
 type Member struct {
 	ID         string // ServerID: name@incarnation
 	Name       string
@@ -35,8 +35,8 @@ const (
 
 var errNodeName = errors.New("invalid node name")
 
-// nodeName returns a process's gossip name, ServerID#epoch. Each start is a separate member. A restarted node is
-// therefore seen immediately, even at a new address, and does not respond to pings for its predecessor.
+// nodeName returns a process's gossip name, ServerID#epoch. Each restart creates a new gossip member, which is seen
+// immediately, even at a new address, and does not respond to pings meant for the previous process.
 func nodeName(id string, epoch uint64) string {
 	return id + "#" + strconv.FormatUint(epoch, 10)
 }

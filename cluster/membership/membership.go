@@ -30,8 +30,8 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
-// Membership is this node's view of the cluster's members. It is safe for
-// concurrent use; before Run it knows only itself.
+// Membership is this node's view of the cluster's members. It is safe for concurrent use. Until Run is called, the view
+// contains only the local node.
 type Membership struct {
 	cfg      Config
 	table    *table
@@ -120,7 +120,7 @@ func (m *Membership) create(streams context.Context) (*memberlist.Memberlist, er
 	return list, nil
 }
 
-// introduce completes this node's own record with its gossip address.
+// introduce adds the gossip address to the local node's member record.
 func (m *Membership) introduce(list *memberlist.Memberlist) {
 	local := list.LocalNode()
 	self := m.table.update(func(self *Member) {
@@ -131,7 +131,7 @@ func (m *Membership) introduce(list *memberlist.Memberlist) {
 	m.cfg.Logger.Info("gossip started", "node", self.ID, "epoch", self.Epoch, "address", self.GossipAddr)
 }
 
-// announcements tells the others when this node's metadata changed.
+// announcements broadcasts this node's metadata whenever it changes.
 func (m *Membership) announcements(ctx context.Context, list *memberlist.Memberlist) {
 	for {
 		select {
@@ -145,8 +145,8 @@ func (m *Membership) announcements(ctx context.Context, list *memberlist.Memberl
 	}
 }
 
-// SkipFarewell makes Run end without a leave notice. If another process has the same name and epoch, the notice would
-// wrongly apply to that process.
+// SkipFarewell makes Run return without sending a leave notice. Use it when another process has the same name and epoch,
+// because peers would apply the notice to that process.
 func (m *Membership) SkipFarewell() { m.silent.Store(true) }
 
 // leave sends a leave notice to every live member and then leaves the gossip cluster.
@@ -170,7 +170,7 @@ func (m *Membership) logEvent(e Event) {
 	m.cfg.Logger.Info("member "+e.Kind.String(), "node", e.Member.ID, "epoch", e.Member.Epoch, "address", e.Member.GossipAddr)
 }
 
-// Started is closed when the gossip address is open.
+// Started returns a channel that is closed once the node is listening on its gossip address.
 func (m *Membership) Started() <-chan struct{} { return m.started }
 
 // UpdateClusterID rereads Config.ClusterID and announces it. Members of a different cluster are removed.

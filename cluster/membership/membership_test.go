@@ -47,11 +47,11 @@ func TestRoundTripTimesAreMeasured(t *testing.T) {
 		a, _, _ := trio(t, net)
 		const way = 3 * time.Millisecond
 		net.SetDelay(way, 0)
-		time.Sleep(5 * time.Second) // each is probed every other second
+		time.Sleep(5 * time.Second) // each peer is probed every 2 seconds
 		for _, m := range a.Members() {
 			want := 2 * way
 			if m.Name == "alpha" {
-				want = 0 // itself
+				want = 0 // a node does not probe itself
 			}
 			if got := a.RoundTrip(m.ID); got != want {
 				t.Errorf("%s: %v, want %v", m.Name, got, want)
@@ -216,7 +216,7 @@ func TestAnotherNodeOfTheSameNameWaitsForTheFirstToDie(t *testing.T) {
 	})
 }
 
-// A node that lost its disk comes back at its old address, before its death is known.
+// A node that lost its disk restarts at its old address before gossip has declared the old process dead.
 func TestAWipedNodeReturnsAtItsAddress(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, b, c := trio(t, net)
@@ -260,7 +260,7 @@ func TestANodeOfAnotherClusterIsRefused(t *testing.T) {
 	})
 }
 
-// Two nodes met before either had a cluster, and then joined different ones.
+// Two nodes discover each other before either has a cluster ID, and then join different clusters.
 func TestMembersThatJoinAnotherClusterAreDropped(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, b, c := trio(t, net)
@@ -299,7 +299,7 @@ func TestTwoOfFiveDieAtOnce(t *testing.T) {
 		a, b, c := trio(t, net)
 		d := start(t, net, "10.0.0.4", "delta", 'd', nil)
 		e := start(t, net, "10.0.0.5", "epsilon", 'e', nil)
-		// Gossip picks random peers, so a join can reach a node only with the next full state exchange.
+		// Gossip picks random peers, so a node may not learn of a join until the next full state exchange.
 		sees(t, 2*time.Minute, []*node{a, b, c, d, e},
 			id("alpha", 'a'), id("beta", 'b'), id("delta", 'd'), id("epsilon", 'e'), id("gamma", 'c'))
 		d.transport.Crash()

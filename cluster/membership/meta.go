@@ -70,7 +70,7 @@ func encodeMeta(m Member) ([]byte, error) {
 	return b, nil
 }
 
-// decodeMeta fills m's fields. Strings are copies.
+// decodeMeta decodes b into m. The decoded strings do not share memory with b.
 func decodeMeta(b []byte, m *Member) error {
 	if len(b) == 0 || len(b) > memberlist.MetaMaxSize {
 		return fmt.Errorf("%w: invalid length of %d bytes", errMeta, len(b))

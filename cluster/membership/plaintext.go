@@ -14,10 +14,10 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Before v0.7.0, memberlist panics or allocates without a limit on three kinds of input: compressed messages, user
-// messages on a stream, and node states with a short version list. Warren sends none of them. With a cluster
-// secret, memberlist decodes only what another node has encrypted. Without one, any local process can reach the
-// decoder, so this file checks the input first.
+// Before v0.7.0, memberlist panics or allocates without a limit on three kinds of input: compressed messages, user messages
+// on a stream, and node states with a short version list. Warren sends none of them. With a cluster secret, memberlist
+// decodes only input encrypted by another node. Without a secret, any local process can reach the decoder, so the code in
+// this file validates the input first.
 
 // memberlist's message types.
 const (
@@ -36,7 +36,7 @@ const (
 
 var errInvalidGossip = errors.New("invalid gossip message")
 
-// pushPullHeader and pushPullNode have the fields of memberlist's exchange of full state, in the same order.
+// pushPullHeader and pushPullNode mirror memberlist's full state exchange structs, including the field order.
 type pushPullHeader struct {
 	Nodes, UserStateLen int
 	Join                bool
@@ -52,7 +52,7 @@ type pushPullNode struct {
 	Vsn         []byte
 }
 
-// checkStream reads as much of a stream's only message as it needs to validate it.
+// checkStream validates the single message on a stream, reading only as much as necessary.
 func checkStream(r *bufio.Reader) error {
 	kind, err := readMessageType(r)
 	switch {
@@ -76,7 +76,7 @@ func checkStream(r *bufio.Reader) error {
 	return err
 }
 
-// readMessageType skips the label, which only the dialing side sends.
+// readMessageType returns the message type. It first skips the label, which only the dialing side sends.
 func readMessageType(r *bufio.Reader) (byte, error) {
 	kind, err := r.ReadByte()
 	if err != nil || kind != typeLabel {
@@ -111,7 +111,7 @@ func (c *plaintextConn) Read(b []byte) (int, error) {
 	return c.checked.Read(b)
 }
 
-// checkResponses wraps every connection of dial in a plaintextConn.
+// checkResponses returns a dialFunc that wraps each new connection in a plaintextConn.
 func checkResponses(dial dialFunc) dialFunc {
 	return func(addr string, timeout time.Duration) (net.Conn, error) {
 		conn, err := dial(addr, timeout)

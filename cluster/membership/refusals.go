@@ -19,8 +19,8 @@ const (
 	tooMany                        // the table is full
 )
 
-// refusalMark prefixes the text of every refusal. memberlist keeps only error texts, so the prefix shows that the
-// reason for a failed join has already been logged.
+// refusalMark prefixes every refusal message. memberlist preserves only an error's text, so callers use the prefix to
+// recognize join failures that have already been logged.
 const refusalMark = "refused: "
 
 // refusal is the error that table.check returns.
@@ -54,7 +54,7 @@ func (r *refusal) Error() string {
 const (
 	repeatAfter      = time.Minute // minimum interval between identical messages
 	maxThrottledKeys = 256         // maximum number of keys tracked
-	overflowNote     = "overflow"  // the key that all further messages share
+	overflowNote     = "overflow"  // key shared by all messages beyond maxThrottledKeys
 )
 
 // throttledLog logs each warning at most once a minute, because gossip repeats an event with every packet.

@@ -128,13 +128,13 @@ func plain(err error) error {
 	return err
 }
 
-// explain logs a secret mismatch, or why the node is still alone, unless a refusal has already been logged.
+// explain warns about a secret mismatch or unresponsive seeds. It skips refusals, which are already logged.
 func (r *rejoiner) explain(err error) {
 	switch {
 	case err == nil:
 	case wrongSecret(err.Error()):
 		r.m.log.warn("own secret", "refused to join a seed node that has a different cluster secret; check that all nodes have the same secret", "error", err)
-	case r.alone < 2: // nodes that start together miss each other once
+	case r.alone < 2: // a first failed round is normal when nodes start together
 	case strings.Contains(err.Error(), refusalMark):
 	default:
 		r.m.log.warn("seeds", "no seed node has responded yet; still trying", "error", err)

@@ -6,7 +6,7 @@ import (
 )
 
 const (
-	pingAttempts = 3 // a single lost packet must not decide
+	pingAttempts = 3 // tolerates a lost packet
 	pingSpacing  = 100 * time.Millisecond
 )
 
@@ -33,7 +33,7 @@ func (m *Membership) Responds(ctx context.Context, id string) bool {
 		defer ping.Stop()
 	}
 	answered := false
-	for range pingAttempts { // send every ping: a stopping member responds until it has sent its leave notice
+	for range pingAttempts { // keep pinging after a response: a stopping member responds until it has sent its leave notice
 		select {
 		case ok := <-answers:
 			answered = answered || ok

@@ -74,7 +74,7 @@ func TestRealSockets(t *testing.T) {
 	stops[2]()
 	await(t, nodes[0], "a farewell", func(alive map[string]Member) bool { return len(alive) == 2 })
 
-	// A restart of the process: another port, the next epoch.
+	// Simulate a process restart with a new port and the next epoch.
 	again := nodes[2].cfg
 	again.Epoch = 2
 	m, err := New(again)

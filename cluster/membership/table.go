@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
-// Limits of the table. Only nodes that have the gossip key can enter it.
+// Size limits of the member table. Only nodes that have the gossip key can be added.
 const (
 	maxMembers = 1024 // limit on live members
 	maxGone    = 256  // limit on departed members; the oldest is evicted
@@ -28,7 +28,7 @@ type table struct {
 type entry struct {
 	member Member
 	left   bool      // sent a leave notice
-	gone   time.Time // when it ceased to be alive
+	gone   time.Time // when the member left or was declared dead
 	trip   time.Duration
 }
 
@@ -90,7 +90,7 @@ func (t *table) foreign(m Member) bool {
 	return m.ClusterID != "" && t.self.ClusterID != "" && m.ClusterID != t.self.ClusterID
 }
 
-// alive records gossip about a live member that has passed check.
+// alive records that gossip reports m as alive. m must have passed table.check.
 func (t *table) alive(m Member) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -99,7 +99,7 @@ func (t *table) alive(m Member) {
 	}
 	for id, e := range t.members {
 		if e.member.Name == m.Name && id != m.ID && !e.member.Alive {
-			delete(t.members, id) // a new server has its name, so it will not return
+			delete(t.members, id) // a new server has taken this member's name, so the member will not return
 		}
 	}
 	m.Alive = true
@@ -153,7 +153,7 @@ func (t *table) markLeaving(id string, epoch uint64) {
 	}
 }
 
-// drop removes a member that turned out to be another cluster's.
+// drop removes a member that turned out to belong to another cluster.
 func (t *table) drop(id string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// A caller proves that it knows the cluster secret only at the end of its message. Until then it is
-// unauthenticated, so these limits allow no more than a large cluster needs.
+// A peer is authenticated only after its whole message has been read. These limits on unauthenticated streams are therefore
+// just high enough for a large cluster.
 const (
 	maxUnauthenticated      = 64
 	maxUnauthenticatedBytes = 1 << 20
@@ -15,8 +15,8 @@ const (
 
 var errTooLong = errors.New("gossip stream exceeds the size limit")
 
-// admit forwards streams until done is closed, at most maxUnauthenticated at a time. It closes any others, and
-// gossip retries them.
+// admit forwards incoming streams until done is closed, allowing at most maxUnauthenticated to be open at a time. It closes
+// excess streams, and their senders retry later.
 func admit(in <-chan net.Conn, out chan<- net.Conn, done <-chan struct{}) {
 	slots := make(chan struct{}, maxUnauthenticated)
 	for {

@@ -45,9 +45,9 @@ type watcher struct {
 	seen     map[string]Member // live members; owned by the dispatching goroutine
 }
 
-// Watch calls listener for every other live member, and then for every change. Calls are made one at a time and
-// only while Run is running. listener may call Membership. After stop returns, at most the call in progress
-// completes.
+// Watch calls listener for each live member except this node, and then for every change. Calls are made one at a time and
+// only while Run is running. listener may call Membership methods. After stop returns, a call in progress may still finish,
+// but no new call starts.
 func (m *Membership) Watch(listener func(Event)) (stop func()) {
 	w := &watcher{listener: listener, seen: make(map[string]Member)}
 	m.mu.Lock()

@@ -173,8 +173,8 @@ func (m *Meta) SetUserLimits(ctx context.Context, user string, limits map[string
 		SetUserLimits: &pb.MetaUserLimits{User: user, Limits: limits}}})
 }
 
-// checkExpressions validates regular expressions before they are proposed. Stored expressions are compiled where they
-// are used, and one that fails to compile there grants nothing.
+// checkExpressions validates regular expressions before they are proposed. Stored expressions are compiled again on use, and
+// an expression that fails to compile then grants no access.
 func checkExpressions(expressions ...string) error {
 	for _, e := range expressions {
 		if err := auth.CheckExpression(e); err != nil {
@@ -233,8 +233,8 @@ func (m *Meta) UserLimits(user string) (limits map[string]int64) {
 	return limits
 }
 
-// WatchPermissions calls w with the name of each user who may have lost a permission or a topic permission, and with ""
-// if that may be any user. w must not block and must not call WatchPermissions.
+// WatchPermissions calls w with the name of each user who may have lost a permission or a topic permission, or with "" if any
+// user may be affected. w must not block and must not call WatchPermissions.
 func (m *Meta) WatchPermissions(w func(user string)) { m.fsm.watchPermissions(w) }
 
 func (s *state) sortedUsers() []auth.User {

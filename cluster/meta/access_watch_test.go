@@ -8,7 +8,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// MQTT subscriptions and wills are checked against topic permissions again.
+// Watchers need the notification to recheck MQTT subscriptions and will messages against the topic permissions.
 func TestANewTopicPermissionIsReportedToWatchers(t *testing.T) {
 	s := newState()
 	s.users["eve"] = auth.User{Name: "eve"}

@@ -29,8 +29,8 @@ func (m *Meta) Propose(ctx context.Context, c topology.Command) (topology.Result
 	return out.result, out.index, out.err
 }
 
-// SetReplicas records a group's current replicas. The group's leader calls it, with the term and index of the group's
-// log at which that configuration holds.
+// SetReplicas records a group's current replicas. The group's leader calls it, passing a term and index in the group's log at
+// which this Raft configuration is in effect.
 func (m *Meta) SetReplicas(ctx context.Context, group uint64, replicas []string, term, index uint64) error {
 	return m.propose(ctx, &pb.MetaCommand{Body: &pb.MetaCommand_SetReplicas{
 		SetReplicas: &pb.MetaSetReplicas{Group: group, Replicas: replicas, Term: term, Index: index}}}).err
@@ -106,7 +106,7 @@ func (m *Meta) cancelWhenDeposed(ctx context.Context, cancel context.CancelFunc,
 	}
 }
 
-// leads fails unless this node's Raft is the leader and has not stepped down with a stalled disk.
+// leads returns the Raft instance, or an error if this node is not the leader or has stepped down after a disk stall.
 func (m *Meta) leads() (*raft.Raft, error) {
 	r := m.raft.Load()
 	if r == nil || r.State() != raft.Leader || m.Leader() != m.cfg.Self.ID {

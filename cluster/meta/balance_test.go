@@ -97,11 +97,11 @@ func TestPinnedLeaderStaysUntilRebalance(t *testing.T) {
 	})
 }
 
-// When many groups lack replicas, only a few move at a time, however long that takes. A stuck move frees its slot.
+// When many groups lack replicas, only a few move at a time, even if moves are slow. A stuck move lets another start.
 func TestFewGroupsMoveAtOnce(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)
-		var filled atomic.Bool              // the new replicas make no further progress
+		var filled atomic.Bool              // if set, the new replicas stop making progress
 		var began atomic.Pointer[time.Time] // start time of the receiving process
 		start := func() { now := time.Now(); began.Store(&now) }
 		start()
@@ -171,7 +171,7 @@ func TestAGroupFollowsItsQueuesPolicies(t *testing.T) {
 	})
 }
 
-// When a node leads too many groups, only those that no operator has pinned to it are reassigned.
+// When a node leads too many groups, only unpinned groups get a new leader.
 func TestPinnedGroupsAreNotReassigned(t *testing.T) {
 	leading := &leaderState{m: &Meta{cfg: Config{Replicas: 1, GroupsPerNode: 1}}}
 	var v view

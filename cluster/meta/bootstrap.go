@@ -19,7 +19,7 @@ import (
 const (
 	pollInterval         = 250 * time.Millisecond
 	bootstrapCallTimeout = time.Second
-	discoveryTime        = 5 * time.Second // for gossip to find other nodes through the seeds
+	discoveryTime        = 5 * time.Second // time allowed for gossip to find other nodes through the seeds
 )
 
 // bind returns once the node has joined an existing cluster or formed a new one.
@@ -58,8 +58,8 @@ func newClusterID() string {
 	return hex.EncodeToString(id[:])
 }
 
-// bindOnce joins the cluster of the nodes in seen. If there is none and this node is the candidate, it tries to form
-// one.
+// bindOnce joins an existing cluster if any surveyed node belongs to one. Otherwise, if this node is the bootstrap candidate,
+// it tries to form a new cluster.
 func (m *Meta) bindOnce(ctx context.Context, seen []*pb.MetaStatusResponse) (bool, error) {
 	if id, err := formedCluster(seen); id != "" || err != nil {
 		if err != nil {
@@ -159,7 +159,7 @@ func (m *Meta) candidacy(seen []*pb.MetaStatusResponse) ([]string, bool) {
 	})
 	var others []string
 	for _, s := range seen[:expect-1] {
-		if s.GetName() < m.cfg.Self.Name && !late { // late: the node with the smaller name may be configured only to join
+		if s.GetName() < m.cfg.Self.Name && !late { // after a long wait, ignore smaller names: those nodes may be configured only to join
 			return nil, false
 		}
 		others = append(others, s.GetServerId())
@@ -167,7 +167,7 @@ func (m *Meta) candidacy(seen []*pb.MetaStatusResponse) ([]string, bool) {
 	return others, true
 }
 
-// promised asks the others for their promises and reports whether all gave them.
+// promised requests a bootstrap promise from each of the other nodes, and reports whether all of them agreed.
 func (m *Meta) promised(ctx context.Context, others []string, attempt *pb.MetaAttempt) bool {
 	ctx, cancel := context.WithTimeout(ctx, bootstrapCallTimeout)
 	defer cancel()

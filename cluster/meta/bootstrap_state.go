@@ -91,13 +91,13 @@ func (l *bootstrapState) store(next *pb.MetaLedger) error {
 	return nil
 }
 
-// lockWrites acquires the right to change the state, and returns the function that releases it.
+// lockWrites locks the state for writing and returns the unlock function.
 func (l *bootstrapState) lockWrites() (unlock func()) {
 	l.writing <- struct{}{}
 	return func() { <-l.writing }
 }
 
-// setRunning changes the attempt. The caller holds lockWrites.
+// setRunning sets the attempt number and whether the attempt is running. The caller holds lockWrites.
 func (l *bootstrapState) setRunning(attempt uint64, running bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -110,7 +110,7 @@ func (l *bootstrapState) clusterID() string {
 	return l.stored.GetClusterId()
 }
 
-// forming reports whether this node forms or formed the cluster itself.
+// forming reports whether this node is forming or has formed the cluster, rather than joining it.
 func (l *bootstrapState) forming() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -132,7 +132,7 @@ func (l *bootstrapState) status(s *pb.MetaStatusResponse) {
 	s.Candidate = l.running
 }
 
-// promise responds to a candidate's request. A promise is on disk before it is granted.
+// promise handles a candidate's request for a bootstrap promise. It persists the promise before granting it.
 func (l *bootstrapState) promise(candidate string, attempt *pb.MetaAttempt) (*pb.MetaPromiseResponse, error) {
 	defer l.lockWrites()()
 	refused := &pb.MetaPromiseResponse{ClusterId: l.stored.GetClusterId(), PromisedTo: l.stored.GetPromisedTo()}
@@ -148,8 +148,8 @@ func (l *bootstrapState) promise(candidate string, attempt *pb.MetaAttempt) (*pb
 	return &pb.MetaPromiseResponse{Granted: true}, nil
 }
 
-// release drops a promise when its candidate reports that the attempt is over, or has returned with a new data
-// directory.
+// release drops a promise if the candidate reports that its attempt is over, or if the candidate has restarted with a new
+// data directory.
 func (l *bootstrapState) release(s *pb.MetaStatusResponse) error {
 	defer l.lockWrites()()
 	held := l.stored.GetAttempt()
@@ -183,7 +183,7 @@ func (l *bootstrapState) stop() {
 	l.setRunning(l.attempt, false)
 }
 
-// form binds the node to the cluster that its running attempt forms.
+// form records that this node's running attempt has formed the cluster with the given ID.
 func (l *bootstrapState) form(clusterID string) error {
 	defer l.lockWrites()()
 	if !l.running || l.stored.GetClusterId() != "" || l.stored.GetPromisedTo() != "" {
@@ -192,7 +192,7 @@ func (l *bootstrapState) form(clusterID string) error {
 	return l.store(&pb.MetaLedger{ClusterId: clusterID, Forming: true})
 }
 
-// join binds the node to a cluster that others formed.
+// join records that this node belongs to a cluster formed by another node.
 func (l *bootstrapState) join(clusterID string) error {
 	defer l.lockWrites()()
 	if have := l.stored.GetClusterId(); have != "" && have != clusterID {
@@ -219,8 +219,8 @@ func (l *bootstrapState) storeLevel(n uint64) error {
 	return l.store(next)
 }
 
-// beginStandalone starts a forced recovery as a single-node cluster. The new cluster ID keeps out nodes that
-// return with the old one.
+// beginStandalone starts a forced recovery as a single-node cluster. The cluster gets a new ID, so former members that come
+// back with the old ID are refused.
 func (l *bootstrapState) beginStandalone(clusterID string) error {
 	defer l.lockWrites()()
 	next := proto.CloneOf(l.stored)

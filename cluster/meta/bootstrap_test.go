@@ -32,7 +32,7 @@ func forSeeds(t *testing.T, f func(t *testing.T, c *simCluster, rng *rand.Rand))
 // in one cluster, and no other cluster has ever existed.
 func TestOneClusterIsFormedWhateverHappens(t *testing.T) {
 	forSeeds(t, func(t *testing.T, c *simCluster, rng *rand.Rand) {
-		names := []string{"a", "b", "c", "d", "e"}[:3+rng.IntN(3)] // up to 5 nodes that expect 3, so any two sets of 3 overlap
+		names := []string{"a", "b", "c", "d", "e"}[:3+rng.IntN(3)] // Bootstrap needs 3 nodes. With at most 5 nodes, any two sets of 3 overlap.
 		for _, name := range names {
 			c.add(name, nil)
 		}
@@ -117,7 +117,7 @@ func TestSeededNodesSearchBeforeFormingAlone(t *testing.T) {
 		c.addAll(func(cfg *Config) { cfg.Expect, cfg.Seeded = 1, true }, "a")
 		c.awaitReady(10 * time.Second)
 	})
-	simulate(t, func(t *testing.T, c *simCluster) { // the others only join
+	simulate(t, func(t *testing.T, c *simCluster) { // the other nodes are configured only to join
 		c.addAll(func(cfg *Config) { cfg.Expect, cfg.Seeded = 0, true }, "a", "c")
 		c.addAll(func(cfg *Config) { cfg.Expect, cfg.Seeded = 1, true }, "b")
 		c.awaitReady(20 * time.Second)

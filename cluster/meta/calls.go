@@ -6,16 +6,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// calls tracks the requests to Raft that are in flight. When hashicorp/raft shuts down, it never completes
-// requests that are committed but not applied. So Raft is shut down only after all requests have completed.
-// That wait is bounded: Raft either commits them or, without a majority, steps down within its lease.
+// calls tracks the requests to Raft that are in flight. When hashicorp/raft shuts down, it never completes requests that are
+// committed but not applied. So Raft is shut down only after all requests have completed. The wait is bounded: the leader
+// either commits the requests or, lacking a majority, steps down when its lease ends.
 type calls struct {
 	mu    sync.Mutex
 	ended bool
 	open  sync.WaitGroup
 }
 
-// do sends a request and waits for its result. After end it returns raft.ErrRaftShutdown.
+// do sends a request and waits for its result. Once c.end has been called, it returns raft.ErrRaftShutdown.
 func (c *calls) do(request func() raft.Future) error {
 	c.mu.Lock()
 	if c.ended {

@@ -39,9 +39,9 @@ type simCluster struct {
 	nodes    map[string]*simNode // by ServerID
 	cut      map[[2]string]bool
 	clusters map[string]bool // every cluster id that any node ever wrote
-	latency  time.Duration   // maximum delay of each direction of a call, and of a bootstrap state write
+	latency  time.Duration   // maximum delay of a request, a response or a bootstrap state write
 	lazy     atomic.Bool     // pauses simulateMoves
-	unaware  atomic.Bool     // gossip reports every node as alive
+	unaware  atomic.Bool     // if set, gossip reports every node as alive
 }
 
 type simNode struct {
@@ -68,7 +68,7 @@ func (n *simNode) sawEnd() {
 	n.seen = n.epoch
 }
 
-// simDisk keeps a node's writes up to the instant of its crash.
+// simDisk is a simulated disk that retains everything written before the node crashes.
 type simDisk struct {
 	*raft.InmemStore
 	snapshots raft.SnapshotStore
@@ -77,7 +77,7 @@ type simDisk struct {
 
 	mu      sync.Mutex
 	crashed bool
-	hang    chan struct{} // while not nil, writes wait for it
+	hang    chan struct{} // if not nil, writes block on this channel
 }
 
 var errCrashed = errors.New("the disk is gone")
@@ -177,7 +177,7 @@ func newSimCluster(t testing.TB) *simCluster {
 	}
 }
 
-// add makes a node with an empty disk; it does not run yet.
+// add creates a node with an empty disk, but does not start it.
 func (c *simCluster) add(name string, change func(*Config)) *simNode {
 	n := &simNode{c: c, disk: &simDisk{InmemStore: raft.NewInmemStore(), snapshots: &simSnapshots{}}}
 	n.disk.delay = c.delay
@@ -268,7 +268,7 @@ func (n *simNode) watchAnswers(m *Meta) {
 	}
 }
 
-// stop is a kill -9: nothing is written from this instant on.
+// stop simulates kill -9: the node writes nothing more to its disk.
 func (n *simNode) stop() error {
 	n.disk.setCrashed(true)
 	n.mu.Lock()
@@ -296,7 +296,7 @@ func (n *simNode) process() uint64 {
 	return n.epoch
 }
 
-// running is the node's Meta, or nil.
+// running returns the node's Meta, or nil if the node is stopped.
 func (n *simNode) running() *Meta {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -29,13 +29,13 @@ var ErrNoQuorum = fmt.Errorf("%w: no majority of nodes is reachable", ErrUnavail
 // ErrNotFound means that a command refers to an object that does not exist.
 var ErrNotFound = errors.New("not found")
 
-// Member is a node as membership sees it.
+// Member is a node as reported by cluster membership.
 type Member struct {
 	ID    string // ServerID
 	Name  string
 	Epoch uint64
 	Alive bool
-	Ended bool // the process is known to have exited, and is not merely silent
+	Ended bool // the process is known to have exited, not just to be unresponsive
 }
 
 // Conns provides connections to nodes by ServerID. It must also reach nodes that have no cluster yet, for bootstrap.
@@ -57,8 +57,8 @@ type Config struct {
 	// Expect is the number of new nodes that form a cluster together. With 1, this node forms a cluster alone unless it
 	// finds an existing one. With 0, it only joins.
 	Expect int
-	// Seeded means that seed nodes are configured. The node then waits for gossip to discover other nodes, and
-	// forms the cluster together with the new nodes that it finds instead of alone.
+	// Seeded means that seed nodes are configured. Instead of forming a cluster alone, the node then waits for gossip and
+	// forms the cluster together with any new nodes that it discovers.
 	Seeded bool
 
 	Stores    Stores
@@ -68,8 +68,8 @@ type Config struct {
 	// Replica queries a node for the status of its replica of a queue group. If it is nil, no group can be
 	// recovered by force.
 	Replica func(ctx context.Context, serverID string, group uint64) (peer.Replica, error)
-	// ClosedReplica queries a node for what is readable of a corrupt replica. If it is nil, such a replica is never
-	// a recovery source.
+	// ClosedReplica asks a node how much of its corrupt replica is still readable. If ClosedReplica is nil, corrupt replicas
+	// are never used as a recovery source.
 	ClosedReplica func(ctx context.Context, serverID string, group uint64) (peer.ClosedReplica, error)
 
 	// Definitions, Users and Permissions are created with the cluster. If Users is nil, the user guest is created
@@ -77,7 +77,7 @@ type Config struct {
 	Definitions []topology.Command
 	Users       []auth.User
 	Permissions []auth.Permission
-	// Began, if set, is called when this node has formed a cluster with those initial definitions.
+	// Began, if set, is called after this node has formed a new cluster with the initial definitions above.
 	Began func()
 
 	Limits     topology.Limits  // limits for definitions created through this node; the same on all nodes
@@ -88,8 +88,8 @@ type Config struct {
 	MaxVoters     int // maximum voters in the meta group; default 5
 
 	ApplyTimeout    time.Duration // command timeout; default 4.5 s, within the 5 s promised to clients
-	VisibleTimeout  time.Duration // the longest wait for other nodes to apply a change; default and minimum 1 s, the bound of a lease
-	StallTimeout    time.Duration // a disk operation that takes longer ends Run; default 60 s
+	VisibleTimeout  time.Duration // maximum wait for other nodes to apply a change; default and minimum 1 s (leaseBound)
+	StallTimeout    time.Duration // Run fails if a disk operation takes longer; default 60 s
 	DropAfter       time.Duration // delay before a silent node's transient queues are dropped; default 10 s
 	ReplaceAfter    time.Duration // delay before a dead voter is replaced; default 30 s
 	RebuildAfter    time.Duration // delay before a dead node's replicas are rebuilt elsewhere; default 10 min, never if negative
@@ -104,7 +104,7 @@ type Config struct {
 
 	Clock leader.TimeSource // nil: the system clock
 
-	// ClockReady is closed once Clock can be trusted. No MQTT state expires before that. Nil means at once.
+	// ClockReady is closed once Clock can be trusted. No MQTT state expires before then. Nil means always trusted.
 	ClockReady <-chan struct{}
 }
 

@@ -23,8 +23,8 @@ func newDatabase(path string, options *bbolt.Options) (*database, error) {
 	return &database{store}, nil
 }
 
-// GetLog returns ErrCorrupt for an entry that cannot be decoded. The decoder's errors have no type, so they are
-// recognized by excluding the others.
+// GetLog returns ErrCorrupt for an entry that cannot be decoded. Decoding errors have no distinct type, so any unrecognized
+// error counts as a decoding error.
 func (d *database) GetLog(index uint64, e *raft.Log) error {
 	err := d.BoltStore.GetLog(index, e)
 	if err == nil || errors.Is(err, raft.ErrLogNotFound) ||

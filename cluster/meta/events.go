@@ -9,17 +9,17 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// eventSource publishes the events of the commands that this process has proposed. Every command has one origin
-// and is applied once, and a restart begins a new process epoch. So neither other replicas nor a replay of the log
-// repeat an event. Only Raft's apply goroutine uses it.
+// eventSource publishes events for the commands that this process proposed. Events are never duplicated by other replicas or
+// by log replay, because each command has one origin and is applied once, and a restart begins a new process epoch. Only
+// Raft's apply goroutine uses an eventSource.
 type eventSource struct {
-	to        events.Publisher // nil: there are no events
+	to        events.Publisher // nil if events are disabled
 	proposals *proposals
 	recorder  events.Recorder
 }
 
-// begin is called before a command is applied to s, and only reads s. Call the returned function after applying the
-// command. It is nil if the command causes no events on this node.
+// begin is called before a command is applied to s, and does not modify s. It returns a function to call after the command is
+// applied, or nil if the command causes no events on this node.
 func (e *eventSource) begin(s *state, b *pb.MetaBatch, c *pb.MetaCommand) (end func(outcome)) {
 	if e == nil || e.to == nil || b.GetOrigin() != e.proposals.origin || b.GetEpoch() != e.proposals.epoch || !e.to.Wanted() {
 		return nil
@@ -34,7 +34,7 @@ func (e *eventSource) begin(s *state, b *pb.MetaBatch, c *pb.MetaCommand) (end f
 	}
 }
 
-// flush is called when the watchers have seen the entry, so its events are routed with its bindings.
+// flush publishes an entry's events. It runs after the watchers, so routing uses any bindings that the entry added.
 func (e *eventSource) flush() {
 	if e != nil {
 		e.recorder.Flush(e.to)

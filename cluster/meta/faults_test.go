@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// history counts how often each queue name was added, as one node saw it.
+// history counts how many times one node saw each queue being added.
 type history struct {
 	mu    sync.Mutex
 	added map[string]int
@@ -175,7 +175,7 @@ func TestASnapshotThatFailsIsTriedEveryTenSeconds(t *testing.T) {
 		c.awaitReady(20 * time.Second)
 		var last time.Time
 		for range 3 {
-			n.running().fsm.logBytes.Store(1 << 20) // entries keep coming
+			n.running().fsm.logBytes.Store(1 << 20) // simulate continued log growth
 			at := <-store.asked
 			if pause := at.Sub(last); pause < 10*time.Second {
 				t.Errorf("tried again after %v", pause)
@@ -198,7 +198,7 @@ func TestNodeFarBehindIsSentASnapshot(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		time.Sleep(30 * time.Second) // snapshots are taken, the log is cut
+		time.Sleep(30 * time.Second) // wait for snapshots to be taken and the log to be compacted
 		first, _ := c.leader().disk.FirstIndex()
 		if first < 10 {
 			t.Fatalf("the log still begins at %d", first)
@@ -243,7 +243,7 @@ func (r *recordingTransport) AppendEntries(_ raft.ServerID, _ raft.ServerAddress
 	return nil
 }
 
-// A notice commits the entry that it names, and no later one.
+// A commit notice advances the commit index to the entry that it refers to, and no further.
 func TestNoticeNamesOneEntry(t *testing.T) {
 	_, inmem := raft.NewInmemTransport("a@1")
 	trans := &recordingTransport{Transport: inmem}

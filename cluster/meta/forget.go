@@ -18,11 +18,11 @@ var ErrForgotten = errors.New("the node was removed from the cluster")
 // ErrAlive means that the node is still running.
 var ErrAlive = errors.New("the node is running")
 
-// ErrNeeded means that some groups have no majority without the node. Their messages become available again only if it
-// returns.
+// ErrNeeded means that some queue groups have no majority without the node. Their messages become available again only if the
+// node comes back.
 var ErrNeeded = errors.New("removing the node would leave queue groups without a majority of their replicas")
 
-// needed returns the groups that have a replica on server id and no live majority without it.
+// needed returns the groups that have a replica on the given server and no live majority without that server.
 func needed(groups []GroupInfo, id string, alive map[string]bool) (ids []uint64) {
 	for _, g := range groups {
 		if !slices.Contains(g.Replicas, id) {
@@ -51,8 +51,8 @@ func (m *Meta) Forgotten() (ids []string) {
 // node if it returned.
 const maxForgotten = 4096
 
-// forget permanently removes a server and the definitions that lived in its memory. Groups continue to list it until
-// its replicas are replaced.
+// forget permanently removes a server and its transient definitions. Queue groups continue to list the server until its
+// replicas are replaced.
 func (s *state) forget(id string) (topology.Result, error) {
 	if _, known := s.nodes[id]; !known {
 		if slices.Contains(s.forgotten, id) {
@@ -69,7 +69,7 @@ func (s *state) forget(id string) (topology.Result, error) {
 	return s.dropEnded(id, math.MaxUint64)
 }
 
-// dropEnded drops the transient queues of a node's processes with an epoch below before, and the non-durable exchanges
+// dropEnded drops the transient queues of a node's processes older than the given epoch. It also drops non-durable exchanges
 // whose lifetime has ended.
 func (s *state) dropEnded(node string, before uint64) (topology.Result, error) {
 	r, err := s.topology.Apply(topology.DropTransient{Home: node, BeforeEpoch: before})
@@ -146,8 +146,8 @@ func (m *Meta) HandOver() error {
 	if len(m.Status().Voters) < 2 {
 		return nil
 	}
-	// hashicorp/raft must get at most one transfer request per term. If a follower did not respond to the first, a
-	// second one would block forever, and all proposals with it.
+	// Request at most one leadership transfer per term. If a follower did not respond to the first transfer, a second one
+	// would hang in hashicorp/raft forever and block all proposals.
 	if term := r.CurrentTerm(); m.transferTerm.Swap(term) == term {
 		return nil
 	}

@@ -30,7 +30,7 @@ type fsm struct {
 	events    *eventSource
 	progress  progress
 	changed   atomic.Uint64 // index of the last applied command entry
-	defined   atomic.Uint64 // the last entry that changed definitions; stored before View shows it
+	defined   atomic.Uint64 // index of the last entry that changed definitions; set before the change is visible in View
 	logBytes  atomic.Int64  // size of the entries since the last snapshot
 	lastBytes atomic.Int64  // size of the last snapshot
 
@@ -44,7 +44,7 @@ type fsm struct {
 
 	mu     sync.RWMutex
 	state  *state
-	shrunk time.Time // when a node was last removed from the state; it may still have held a lease
+	shrunk time.Time // time of the last node removal; the removed node may still hold a lease
 	halted error     // accessed only by Raft's FSM goroutine
 }
 
@@ -96,8 +96,8 @@ func lastForgotten(s *state) string {
 	return s.forgotten[len(s.forgotten)-1]
 }
 
-// halt permanently stops applying entries if err is not nil. Entries after one that needs a newer version
-// cannot be interpreted.
+// halt permanently stops applying entries if err is not nil. Once an entry requires a newer version, the entries that follow
+// cannot be interpreted either.
 func (f *fsm) halt(err error) bool {
 	if err == nil {
 		return false
@@ -160,7 +160,8 @@ func (f *fsm) StoreConfiguration(index uint64, _ raft.Configuration) {
 	f.progress.reach(index)
 }
 
-// Snapshot encodes the state at once. Its only messages are the retained messages and wills of MQTT, which are bounded.
+// Snapshot encodes the state synchronously. The only messages in the state are MQTT retained messages and wills, whose size
+// is limited.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.halted != nil {
 		return nil, f.halted // Raft would label the snapshot with an index that was never applied

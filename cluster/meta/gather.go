@@ -6,10 +6,10 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// A log entry costs two fsyncs and several requests on every node, however few commands it holds. Clients that
-// each wait for one change before they send the next drift apart, and end up with an entry each. So when
-// several were active during one commit, the next entry waits briefly for the same number of commands, like
-// PostgreSQL's commit_delay. After a commit with fewer commands, nothing waits.
+// A log entry costs two fsyncs and several requests on every node, however few commands it holds. Clients that send one
+// command at a time tend to fall out of step, until every command gets its own entry. So if several clients were active
+// during a commit, the next entry waits briefly for the same number of commands, like PostgreSQL's commit_delay. There is no
+// delay after a commit with fewer than gatherClients commands.
 const (
 	// gatherWindow is how long after a commit the next entry may wait for more commands.
 	gatherWindow = 5 * time.Millisecond
@@ -23,7 +23,7 @@ type forecast struct {
 	until    time.Time
 }
 
-// forecastAfter returns the forecast at the end of a commit. queued batches arrived during the commit.
+// forecastAfter returns the forecast after a commit. queued is the number of batches that arrived during the commit.
 func forecastAfter(committed []appendRequest, queued int) forecast {
 	commands := queued
 	for _, req := range committed {
@@ -35,8 +35,8 @@ func forecastAfter(committed []appendRequest, queued int) forecast {
 	return forecast{commands, time.Now().Add(gatherWindow)}
 }
 
-// gather collects the requests for one entry: the given one, any queued ones, and the forecast ones that arrive in
-// time.
+// gather collects the requests for one entry. It takes the first request and any queued requests, and waits for more until
+// the forecast's count or deadline is reached.
 func (a *appender) gather(first appendRequest, expected forecast) (reqs []appendRequest) {
 	commands, size := 0, 0
 	batches := make(map[string]int) // by origin
@@ -50,7 +50,7 @@ func (a *appender) gather(first appendRequest, expected forecast) (reqs []append
 		origin := next.batch.GetOrigin()
 		batches[origin]++
 		if batches[origin] >= maxSending || commands >= expected.commands {
-			expected = forecast{} // an origin at its limit sends nothing more until this entry is committed
+			expected = forecast{} // a node at its in-flight limit sends nothing more until this entry is committed
 		}
 		var ok bool
 		if next, ok = a.next(expected.until); !ok {

@@ -14,8 +14,8 @@ func TestGatherWaitsOnlyForConcurrentClients(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name              string
-		committed, queued int           // during the previous commit
-		idle              time.Duration // since then
+		committed, queued int           // counts from the previous commit
+		idle              time.Duration // time since the previous commit
 		arrivals          string        // the origins of batches that follow the first, one per millisecond
 		want              int
 		wait              time.Duration

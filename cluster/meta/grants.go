@@ -31,8 +31,8 @@ func (g *grants) begin(term uint64) {
 	}
 }
 
-// record notes a node's lease request. Call it before reading the commit index, so that a request missed by
-// grants.remaining gets an index that is at least as new.
+// record records a node's lease request. Call it before reading the commit index. A request that grants.remaining misses then
+// gets a commit index that covers everything committed before that call.
 func (g *grants) record(term uint64, id string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -64,7 +64,7 @@ func (g *grants) remaining(term uint64) *pb.MetaLeasesResponse {
 	return resp
 }
 
-// leaderTerm is the term in which this node leads.
+// leaderTerm returns the Raft instance and the current term, or an error if this node is not the leader.
 func (m *Meta) leaderTerm() (*raft.Raft, uint64, error) {
 	r := m.raft.Load()
 	if r == nil {
@@ -77,8 +77,8 @@ func (m *Meta) leaderTerm() (*raft.Raft, uint64, error) {
 	return r, term, nil
 }
 
-// watchElections starts the record of grants as soon as this node is elected, so that the
-// leases of earlier terms have usually expired by the time a change has to wait for them.
+// watchElections starts tracking lease grants as soon as this node is elected, so that leases from earlier terms have usually
+// expired before any change has to wait for them.
 func (m *Meta) watchElections(ctx context.Context, r *raft.Raft) {
 	events := make(chan raft.Observation, 1)
 	observer := raft.NewObserver(events, false, func(o *raft.Observation) bool { return o.Data == raft.Leader })
@@ -96,8 +96,8 @@ func (m *Meta) watchElections(ctx context.Context, r *raft.Raft) {
 	}
 }
 
-// grantedLeases runs on the leader, and reports how long leases granted before a committed index can last. It need not
-// verify leadership, because every later leader also has that index.
+// grantedLeases runs on the leader. It returns the maximum remaining time of the leases granted before index was committed.
+// It need not verify leadership, because every later leader also has that index.
 func (m *Meta) grantedLeases(index uint64) (*pb.MetaLeasesResponse, error) {
 	r, term, err := m.leaderTerm()
 	if err != nil {
@@ -139,7 +139,7 @@ func (m *Meta) requestLeases(ctx context.Context, index uint64) (*pb.MetaLeasesR
 	}
 	resp, err := pb.NewMetaLeasesClient(conn).Remaining(ctx, &pb.MetaLeasesRequest{Index: index})
 	if status.Code(err) == codes.Unimplemented {
-		// The leader runs a version without leases. Their guarantee starts when every node is upgraded.
+		// The leader runs a version without leases. The lease guarantee applies only once every node is upgraded.
 		return &pb.MetaLeasesResponse{}, nil
 	}
 	return resp, err

@@ -17,9 +17,9 @@ import (
 const (
 	heartbeatTimeout     = time.Second
 	leaseTimeout         = time.Second      // followers respond every 400 ms; see peer.link
-	commitTimeout        = time.Second      // a fallback for the faster commit notice
+	commitTimeout        = time.Second      // only a fallback, because the commit notice is faster
 	maxAppend            = 64               // entries of up to 256 KiB in one request
-	snapshotPollInterval = time.Second      // entries written in the meantime grow the database file permanently
+	snapshotPollInterval = time.Second      // short, because entries written between polls grow the database file permanently
 	snapshotRetry        = 10 * time.Second // delay after a failed snapshot, because each failure logs an error
 )
 
@@ -105,8 +105,8 @@ func (m *Meta) firstConfiguration(conf *raft.Config) error {
 	return st.Log.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(first)})
 }
 
-// snapshots takes a snapshot whenever the entries since the last one exceed both SnapshotBytes and the size of the
-// state.
+// snapshots takes a snapshot whenever the log has grown, since the previous snapshot, by more than both SnapshotBytes and the
+// size of the state.
 func (m *Meta) snapshots(ctx context.Context, r *raft.Raft) {
 	pause := tick.Until(snapshotPollInterval)
 	for {

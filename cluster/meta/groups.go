@@ -21,9 +21,9 @@ func (t *leaderState) groups(ctx context.Context, v view) error {
 		return nil
 	}
 	if v.replacing() {
-		// The old server still counts as holding its replicas, and its successor looks empty.
-		// Balancing now would move intact replicas to the successor instead of repairing the lost ones.
-		// Its own groups wait until it is forgotten, so that they keep preferring the successor.
+		// A replaced server still counts as holding its replicas, while its successor looks empty. Balancing now would move
+		// intact replicas to the successor instead of rebuilding the lost ones. The replaced server's groups are skipped
+		// until it is forgotten, so that the successor becomes their preferred leader.
 		v.groups = slices.DeleteFunc(slices.Clone(v.groups), func(g GroupInfo) bool {
 			return slices.ContainsFunc(g.Target, func(id string) bool { return superseded(v.nodes, id) })
 		})
@@ -41,12 +41,12 @@ const (
 	moveTime = 10 * time.Minute
 	// movePollInterval is how often the nodes that are receiving a replica are polled for their progress.
 	movePollInterval = time.Minute
-	// maxMoveRestarts is how many times a move may start over, because a target node restarted, and still count as
+	// maxMoveRestarts is how many times a restart of the target node may reset a move. Further resets no longer count as
 	// progress.
 	maxMoveRestarts = 5
 )
 
-// moving reports whether a group's replicas differ from its target, and it has the majority to change them.
+// moving reports whether a group's replicas differ from its target and the group has a majority to make the change.
 func (v *view) moving(g GroupInfo) bool { return !g.settled() && v.hasMajority(g) }
 
 // moveProgress tracks one group's move: its replicas and target, how much the new replicas have received, how
@@ -179,7 +179,7 @@ func (t *leaderState) preferring(v view) map[string]int {
 	return have
 }
 
-// newGroups gives every open node its share of groups. It first reassigns the surplus that other nodes inherited from
+// newGroups gives every eligible node its share of groups. It first reassigns surplus groups that other nodes inherited from
 // forgotten nodes, and then creates new groups.
 func (t *leaderState) newGroups(ctx context.Context, v view, nodes []placement.Node) error {
 	have := t.preferring(v)
@@ -221,9 +221,9 @@ func (t *leaderState) newGroups(ctx context.Context, v view, nodes []placement.N
 	return errs
 }
 
-// surplus picks a group to reassign to the node to. It takes one from the node with the most groups, if that node has
-// more than its share and at least two more than to. Groups that are moving or pinned by an operator are excluded. A
-// group that already has a replica on to is preferred.
+// surplus picks a group to reassign to the destination node. The source is the node with the most groups, provided that it
+// has more than its share and at least two more than the destination. Moving and pinned groups are excluded. A group that
+// already has a replica on the destination is preferred.
 func (t *leaderState) surplus(v view, have map[string]int, to string) (best GroupInfo, ok bool) {
 	for _, g := range v.groups {
 		from := have[g.Preferred]
@@ -246,8 +246,8 @@ func (t *leaderState) reassignLeader(ctx context.Context, v view, g GroupInfo, t
 	return t.setTarget(ctx, v, g, v.targetWith(g, to), to)
 }
 
-// targetWith returns the replicas that a group needs to be led by a node. A node without a replica takes over one
-// from its own zone, which keeps the zones as they are, or else the replica of the preferred node.
+// targetWith returns target replicas for g that include the new leader. If the new leader has no replica, it replaces a node
+// in the same zone, which preserves the zone spread, or else the current preferred leader.
 func (v *view) targetWith(g GroupInfo, to string) []string {
 	target := slices.Clone(g.Target)
 	if !slices.Contains(target, to) {
@@ -267,8 +267,8 @@ func (g GroupInfo) settled() bool {
 	return slices.Equal(slices.Sorted(slices.Values(g.Replicas)), slices.Sorted(slices.Values(g.Target)))
 }
 
-// targets adds replicas to groups that have too few, because the cluster was smaller or a node is forgotten or long
-// dead. It also picks a new preferred leader for groups that have lost theirs.
+// targets adds replicas to groups that are under-replicated because the cluster used to be smaller, or because a node is
+// forgotten or long dead. It also replaces preferred leaders that are gone.
 func (t *leaderState) targets(ctx context.Context, v view, nodes []placement.Node) error {
 	have := t.preferring(v)
 	var errs error
@@ -364,7 +364,7 @@ func (t *leaderState) balance(ctx context.Context, v view, nodes []placement.Nod
 	return t.setTarget(ctx, v, g, target, g.Preferred)
 }
 
-// even swaps a group between two nodes if one of them leads many more queues.
+// even swaps groups between two nodes if one node leads many more queues than the other.
 func (t *leaderState) even(ctx context.Context, v view, nodes []placement.Node, groups []placement.Group) error {
 	// Groups with a non-default size stay on the node where a client requested them.
 	groups = slices.DeleteFunc(groups, func(g placement.Group) bool { return v.group(g.ID).Size != t.m.cfg.Replicas })
@@ -385,8 +385,8 @@ func (v *view) group(id uint64) GroupInfo {
 	return v.groups[slices.IndexFunc(v.groups, func(g GroupInfo) bool { return g.ID == id })]
 }
 
-// setTarget proposes a group's target replicas and records them in the view. If that needs a new replica while
-// movesAtOnce groups are already getting one, it does nothing, and a later round tries again.
+// setTarget proposes a group's target replicas and records them in the view. If the target adds a replica and the movesAtOnce
+// limit is already reached, setTarget does nothing, and a later round tries again.
 func (t *leaderState) setTarget(ctx context.Context, v view, g GroupInfo, target []string, preferred string) error {
 	if slices.ContainsFunc(target, func(id string) bool { return !slices.Contains(g.Replicas, id) }) && !v.growing(g) && v.full() {
 		return nil
@@ -402,8 +402,8 @@ func (t *leaderState) setTarget(ctx context.Context, v view, g GroupInfo, target
 	return nil
 }
 
-// EnsureGroup ensures that a group of the given size prefers this node, for queues that request a non-default replica
-// count. It returns once this node knows the group.
+// EnsureGroup ensures that this node is the preferred leader of a group of the given size, for queues that request a
+// non-default replica count. It returns once the group is in the local state.
 func (m *Meta) EnsureGroup(ctx context.Context, size int) error {
 	size = min(size, MaxReplicas)
 	set := placement.Groups(m.placeable(), m.cfg.Self.ID, 1, size)[0]

@@ -26,7 +26,7 @@ type leaderState struct {
 	raft  *raft.Raft
 	term  uint64
 	since time.Time
-	dead  map[string]time.Time // when membership lost sight of each registered node
+	dead  map[string]time.Time // when each registered node was first seen as not alive
 
 	moves           map[uint64]moveProgress // progress of the groups whose replicas are moving
 	polled          time.Time               // when the progress of the moves was last polled
@@ -189,9 +189,8 @@ func (t *leaderState) form(ctx context.Context) error {
 	return err
 }
 
-// transients deletes the transient queues of nodes that are gone. It does so immediately if the process was
-// seen to exit, because its clients will reconnect and declare the queues again, and publishes to them are
-// waiting.
+// transients deletes the transient queues of dead nodes. There is no delay if the process is known to have exited, because
+// its clients will reconnect and redeclare the queues, and publishes to those queues are blocked in the meantime.
 func (t *leaderState) transients(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {

@@ -100,8 +100,8 @@ func TestDeadVoterIsReplaced(t *testing.T) {
 	})
 }
 
-// A node that comes back with an empty disk is a new server: it takes over the old
-// one's vote, its groups and its replicas.
+// A node that comes back with an empty disk is a new server. It replaces the old server as a voter and takes over the old
+// server's groups and replicas.
 func TestWipedNodeTakesOver(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)

@@ -83,8 +83,8 @@ func (m *Meta) retryJoin(ctx context.Context, done func() bool) error {
 	return nil
 }
 
-// awaitFormed waits until the leader of a new cluster has written the first definitions, which it
-// does once the expected nodes have registered.
+// awaitFormed waits for the initial definitions of a new cluster. The leader writes them once the expected nodes have
+// registered.
 func (m *Meta) awaitFormed(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()

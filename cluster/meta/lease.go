@@ -15,9 +15,9 @@ import (
 const (
 	// leaseTerm is how long a lease lasts, counted by its holder from when it sent the request.
 	leaseTerm = 900 * time.Millisecond
-	// leaseBound is how long other nodes assume that it lasts. The difference allows for clock drift.
+	// leaseBound is how long other nodes assume that a lease lasts. It exceeds leaseTerm to allow for clock drift.
 	leaseBound = time.Second
-	// leaseRenewal is the age at which a lease is renewed. What remains covers a failover of the meta leader.
+	// leaseRenewal is the age at which a lease is renewed. The rest of the term allows for a meta leader failover.
 	leaseRenewal = 200 * time.Millisecond
 	// leaseIdle is how long an unused lease is still renewed.
 	leaseIdle = 10 * time.Second
@@ -38,14 +38,14 @@ const (
 type Lease struct {
 	origin  time.Time
 	until   atomic.Int64 // the end of the lease, as a duration since origin
-	used    atomic.Bool  // since the last renewal
+	used    atomic.Bool  // the lease was used since the last renewal
 	waiters atomic.Int32
 	failing atomic.Bool // the last renewal failed
 	wake    chan struct{}
 	visible func(context.Context) error
 
 	mu          sync.Mutex
-	unreachable time.Duration // spent on failed requests since the meta leader last responded
+	unreachable time.Duration // time spent on failed requests since the meta leader last responded
 	changed     chan struct{} // closed and replaced when the lease is extended or the node goes offline
 }
 
@@ -75,8 +75,8 @@ func (l *Lease) AwaitUnlessOffline(ctx context.Context, t time.Time) error {
 	return l.await(ctx, t, true)
 }
 
-// AwaitVisible waits until no node with a lease has older definitions than this node has
-// now. A read that waits for it before responding cannot be followed by an older one.
+// AwaitVisible waits until every node with a lease has definitions at least as new as this node's current ones. If a read
+// calls AwaitVisible before responding, no later read can return older definitions.
 func (l *Lease) AwaitVisible(ctx context.Context) error { return l.visible(ctx) }
 
 func (l *Lease) await(ctx context.Context, t time.Time, unlessOffline bool) error {
@@ -116,8 +116,8 @@ func (l *Lease) leaderResponded() {
 	l.unreachable = 0
 }
 
-// leaderFailed records a failed request. One request counts for a third of offlineAfter at
-// most, so a process that was paused in the middle of one does not wake up offline.
+// leaderFailed records a failed request. Each request counts for at most a third of offlineAfter, so that a process paused
+// during a request does not consider itself offline when it resumes.
 func (l *Lease) leaderFailed(took time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -131,7 +131,7 @@ func (l *Lease) leaderFailed(took time.Duration) {
 	}
 }
 
-// resume makes run renew the lease, if it has stopped doing so.
+// resume wakes the renewal loop if it is idle.
 func (l *Lease) resume() {
 	l.used.Store(true)
 	wait.Signal(l.wake)

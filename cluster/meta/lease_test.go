@@ -95,7 +95,7 @@ func TestLeaseHoldersHaveAllAcknowledgedChanges(t *testing.T) {
 	}
 }
 
-// A read of a change that is still in flight must not be followed by an older read elsewhere.
+// Once a read has returned an in-flight change, no later read on another node may return older state.
 func TestReadWaitsForLaggingLeaseHolders(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		threeNodes(c)

@@ -15,11 +15,11 @@ import (
 // ErrStays means that a node cannot leave because the remaining nodes could not continue without it.
 var ErrStays = errors.New("this node cannot leave the cluster")
 
-// ErrParting means that the last step of Leave did not complete. No group depends on the node any more.
+// ErrParting means that the last step of Leave, the removal itself, did not complete. No group still needs the node.
 var ErrParting = errors.New("this node may already have been removed from the cluster")
 
-// leaveRetryTime is how long Leave retries before it returns ErrStays, so that one slow response does not fail
-// it.
+// leaveRetryTime is how long Leave retries before it returns ErrStays, so that a single slow response does not make Leave
+// fail.
 const leaveRetryTime = 5 * time.Second
 
 // removalTimeout bounds the last step of Leave, which cannot be undone.
@@ -45,8 +45,8 @@ func (m *Meta) Leave(ctx context.Context) error {
 		well = time.Now()
 		// A leader does not remove itself. A node in maintenance mode soon transfers its leadership.
 		if leader := m.Leader(); held == 0 && leader != "" && leader != m.cfg.Self.ID {
-			// Demote this node first. A forgotten node cannot rejoin, so if it crashed as one of two voters, the other
-			// would never have a majority again.
+			// Demote this node first. A forgotten node cannot rejoin, so if it crashed while still one of two voters, the
+			// remaining voter would never have a majority again.
 			if _, err := m.demoteSelf(ctx); err != nil {
 				return fmt.Errorf("%w: %w", ErrUnavailable, err)
 			}
@@ -63,8 +63,8 @@ func (m *Meta) Leave(ctx context.Context) error {
 	return nil
 }
 
-// moveReplicasAway removes this node from the target of every group, or of none if any group cannot do without
-// it. It returns the number of groups that still have a replica here.
+// moveReplicasAway removes this node from every group's target replicas, but changes nothing if any group still needs this
+// node. It returns the number of groups that still have a local replica.
 func (m *Meta) moveReplicasAway(ctx context.Context) (held int, err error) {
 	self, alive := m.cfg.Self.ID, m.responsive(ctx)
 	nodes := placeable(m.Nodes(), m.Groups(), alive)
@@ -90,7 +90,7 @@ func (m *Meta) moveReplicasAway(ctx context.Context) (held int, err error) {
 		placement.Hold(nodes, slices.DeleteFunc(slices.Clone(targets[i]), func(id string) bool { return slices.Contains(kept, id) }))
 	}
 	for i, g := range groups {
-		// A replica that is being added here may be a voter that is not reported yet, so let that move finish first.
+		// Wait for a move to this node to finish first: the new replica may already be a voter without being reported.
 		if !slices.Contains(g.Target, self) || !slices.Contains(g.Replicas, self) {
 			continue
 		}
@@ -115,14 +115,14 @@ func mostLive(ids []string, alive map[string]bool) bool {
 	return (&view{alive: alive}).hasMajority(GroupInfo{Replicas: ids})
 }
 
-// removeSelf removes this node from the cluster. It is already a non-voter, unless a leader of an older version
-// has promoted it in the meantime, so removeSelf demotes it again if necessary.
+// removeSelf removes this node from the cluster. The node is normally a non-voter by now, but a leader running an older
+// version may have promoted it, so removeSelf demotes it again if necessary.
 func (m *Meta) removeSelf(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
 	defer cancel()
 	if _, known := m.Node(m.cfg.Self.ID); known {
 		if err := m.forget(ctx, m.cfg.Self.ID); err != nil {
-			// The leader no longer needs this node to commit, and may have removed it before it saw the outcome.
+			// The leader can commit without this node, so the removal may have succeeded without this node seeing it.
 			if resp, demoteErr := m.demoteSelf(ctx); demoteErr != nil || !resp.GetForgotten() {
 				return fmt.Errorf("remove this node from the cluster: %w", err)
 			}

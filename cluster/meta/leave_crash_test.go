@@ -13,12 +13,12 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// steppedLog calls step before and after it stores an entry that changes the members: a
-// configuration, or a command that forgets a node.
+// steppedLog calls its step function before and after storing a membership change, which is either a Raft configuration entry
+// or a forget-node command.
 type steppedLog struct {
 	raft.LogStore
 	step   atomic.Pointer[func()]
-	forgot atomic.Bool // a command that forgets a node is stored
+	forgot atomic.Bool // set once a forget-node command has been stored
 }
 
 func (l *steppedLog) StoreLogs(entries []*raft.Log) error {
@@ -42,7 +42,7 @@ func forgetsANode(l *raft.Log) bool {
 	})
 }
 
-// twoNodes returns a settled cluster of a drained node and the leader, with the leader's log.
+// twoNodes starts a stable two-node cluster, and returns the drained node, the leader and the leader's log.
 func twoNodes(t *testing.T, c *simCluster) (leaver, survivor *simNode, log *steppedLog) {
 	c.simulateMoves(t)
 	two := func(cfg *Config) { cfg.Expect = 2 }
@@ -59,8 +59,8 @@ func twoNodes(t *testing.T, c *simCluster) (leaver, survivor *simNode, log *step
 	return leaver, survivor, log
 }
 
-// A forgotten node cannot rejoin, so from the moment that it may be forgotten the other node must be
-// able to continue alone. Until then, restarting the leaver restores the cluster.
+// A forgotten node cannot rejoin, so once the leaving node may have been forgotten, the survivor must be able to continue
+// alone. Before that point, restarting the leaving node restores the cluster.
 func TestACrashWhileLeavingStrandsNoNode(t *testing.T) {
 	for point, name := range []string{"before demote", "after demote", "before forget", "after forget", "before remove", "after remove"} {
 		for _, both := range []bool{false, true} {

@@ -14,12 +14,11 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// The cluster level (broker/level) rises when every registered node supports the next level, as reported in the
-// registration of its current process. A node that is down counts with its last report, because its replicas
-// must later apply what is written in the meantime. Until the level rises, any node can be downgraded.
-// Afterward an older version is refused in three places: by the state machine when it registers, by the
-// bootstrap state when it starts on a data directory that has seen the level, and by its own replicas when they
-// reach the entry.
+// The cluster level (broker/level) rises when every registered node supports the next level, as reported in the registration
+// of its current process. A node that is down still counts, with the level that it last reported, because it must later apply
+// the entries that it missed. Until the level rises, any node can be downgraded. Afterward three checks stop a node that runs
+// an older version: the state machine rejects its registration, it cannot start on a data directory that records the new
+// level, and its replicas halt at the entry that raises the level.
 
 // errLevel means that a level cannot be enabled.
 var errLevel = errors.New("not supported by every node")
@@ -90,7 +89,7 @@ func (t *leaderState) awaitsNodes(v view) bool {
 	return len(v.nodes) == 0 || (len(v.nodes) < v.expect && time.Since(t.since) < firstWait)
 }
 
-// Level is the cluster's level, as this node has applied it.
+// Level returns the cluster level according to this node's applied state.
 func (m *Meta) Level() (n uint64) {
 	m.fsm.view(func(s *state) { n = s.level })
 	return n

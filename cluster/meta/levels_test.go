@@ -71,8 +71,8 @@ func TestALevelIsTurnedOnOnceEveryNodeKnowsIt(t *testing.T) {
 	check(r, r.raise(3), nil, 3)
 }
 
-// A version that does not support a level keeps running until the level is enabled. It applies neither that entry nor
-// any later one.
+// A node whose version does not support a level keeps running until an entry enables that level. The node then halts without
+// applying that entry or any later entry.
 func TestOlderVersionHaltsWhenTheLevelIsRaised(t *testing.T) {
 	r := &replica{state: newState()}
 	r.known = 1
@@ -161,7 +161,7 @@ func TestARollingUpgradeRaisesTheLevel(t *testing.T) {
 		}
 		fresh.become(2)
 		c.awaitLevel(t, 2)
-		// Nor can it start on a data directory that has seen the level.
+		// An older version also cannot start on a data directory that records the new level.
 		nodes[2].stop()
 		if _, err := openBootstrapState(nodes[2].disk, 99, 1); !errors.Is(err, level.ErrUnknown) {
 			t.Errorf("an older version on a data directory of level 2: %v", err)
@@ -171,7 +171,7 @@ func TestARollingUpgradeRaisesTheLevel(t *testing.T) {
 	})
 }
 
-// A node that was down when the level was raised returns with an older version. However it learns of the level, it
+// A node that was down when the level was raised comes back with an older version. No matter how it learns of the level, it
 // stops and reports the reason.
 func TestOlderVersionReturningAfterTheRaiseStops(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
@@ -182,7 +182,7 @@ func TestOlderVersionReturningAfterTheRaiseStops(t *testing.T) {
 		late := nodes[0]
 		late.stop()
 		time.Sleep(time.Second)
-		nodes[2].become(2) // the last node is upgraded while a is down
+		nodes[2].become(2) // upgrade the last node while node a is down
 		c.awaitLevel(t, 2)
 		late.cfg.Self.Level = 1
 		late.start()

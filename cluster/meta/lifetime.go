@@ -7,11 +7,11 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// A non-durable exchange lives as long as the cluster runs without interruption. It is dropped when no running process
-// is connected to its declaration by a chain of processes whose lifetimes overlap.
+// A non-durable exchange exists as long as the cluster runs without interruption, that is, as long as a chain of processes
+// with overlapping lifetimes leads from the time of its declaration to a running process.
 //
-// To track this, each process has a definition serial, Node.Since, and keeps alive the exchanges declared after it.
-// Since starts as the serial at registration, and is lowered to that of any process that is alive at the same time.
+// To track this, each process keeps alive the exchanges whose definition serial is above its Node.Since. Since starts as the
+// serial at registration, and is lowered to the smallest Since among the processes alive at the same time.
 
 // overlap records that the processes were alive at the same time.
 func (s *state) overlap(processes []*pb.MetaProcess) {
@@ -29,8 +29,8 @@ func (s *state) overlap(processes []*pb.MetaProcess) {
 	}
 }
 
-// end records that a process has been unreachable for a long time. It may still return. The processes that overlapped
-// with it keep its exchanges alive.
+// end records that a process has been unreachable for a long time, although it may still come back. Its non-durable exchanges
+// are kept alive by the processes whose lifetimes overlapped with its own.
 func (s *state) end(p *pb.MetaProcess) (topology.Result, error) {
 	n, ok := s.nodes[p.GetId()]
 	if !ok || n.Epoch != p.GetEpoch() {

@@ -10,10 +10,10 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// A node whose meta group store is corrupt no longer knows how it voted or which entries it acknowledged. It
-// starts with empty stores and takes no part in Raft until the leader has demoted it to a non-voter, with an
-// entry that is committed without it. It then catches up and is promoted like a new member. It may vote a
-// second time in a future term in which it has already voted; group.VotesLost explains why that is harmless.
+// A node whose meta group store is corrupt no longer knows how it voted or which entries it acknowledged. It starts with
+// empty stores and takes no part in Raft until the other voters have committed its demotion to non-voter. It then catches up
+// and is promoted like a new member. It may later vote again in a term in which it voted before the loss; group.VotesLost
+// explains why that is harmless.
 
 // Lose marks empty stores as the replacement of stores that were lost.
 func Lose(st Stores) error {
@@ -39,7 +39,7 @@ func Known(st Stores) (bool, error) {
 	return kept != nil, err
 }
 
-// awaitDemotion returns when the leader has demoted this node, if the node has lost its hard state.
+// awaitDemotion waits for the leader to demote this node. It does nothing unless the node has lost its hard state.
 func (m *Meta) awaitDemotion(ctx context.Context) error {
 	if !m.bootstrap.lost() {
 		return nil
@@ -58,7 +58,7 @@ func (m *Meta) demoteNode(r *raft.Raft, id string) (*pb.MetaJoinResponse, error)
 	case !known && !forgotten: // its queue group replicas belong to another cluster
 		return nil, fmt.Errorf("node %s is not a member of this cluster", id)
 	}
-	// Demote a non-voter too: its earlier demotion may not be committed yet, and this entry follows that one.
+	// Demote even a non-voter: its earlier demotion may be uncommitted, and committing this entry commits both.
 	change := func() raft.Future { return r.DemoteVoter(raft.ServerID(id), 0, enqueueTimeout) }
 	if err := m.calls.do(change); err != nil {
 		return nil, fmt.Errorf("demote node %s to non-voter: %w", id, err)

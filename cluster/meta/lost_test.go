@@ -7,15 +7,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// lose gives a stopped node empty stores, as if its own were corrupt.
+// lose replaces a stopped node's stores with empty ones, as happens after corruption.
 func (n *simNode) lose(t *testing.T) {
 	t.Helper()
 	n.disk.InmemStore, n.disk.snapshots = raft.NewInmemStore(), &simSnapshots{}
 	must(t, Lose(Stores{Log: n.disk, Stable: n.disk, Snapshots: n.disk.snapshots}))
 }
 
-// A node that has lost its votes and acknowledged entries must not help elect a leader that lacks those entries. Once
-// the others have a majority, they demote it, resynchronize it and promote it again.
+// A node that has lost its hard state and log must not help elect a leader that lacks entries the node acknowledged. Once the
+// other nodes have a majority, they demote the node, resynchronize it and promote it again.
 func TestNodeThatLostItsVotesDoesNotVoteUntilResynchronized(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.startThreeVoters(nil)
@@ -54,8 +54,8 @@ func TestNodeThatLostItsVotesDoesNotVoteUntilResynchronized(t *testing.T) {
 	})
 }
 
-// A node that has lost its metadata may resynchronize only from its own cluster, to which its messages belong. It does
-// not form a new cluster either.
+// A node that has lost its metadata still holds messages from its original cluster. It must therefore neither join another
+// cluster nor form a new one.
 func TestNodeThatLostItsMetadataFormsAndJoinsNoOtherCluster(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		alone := func(cfg *Config) { cfg.Expect = 1 }
@@ -77,7 +77,7 @@ func TestNodeThatLostItsMetadataFormsAndJoinsNoOtherCluster(t *testing.T) {
 	})
 }
 
-// If such a node finds a foreign cluster first, it is refused there and still rejoins its own.
+// If a node that lost its metadata finds another cluster first, it is refused there and later rejoins its own.
 func TestNodeThatLostItsMetadataWaitsForItsOwnCluster(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.startThreeVoters(nil)

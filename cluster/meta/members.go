@@ -12,11 +12,11 @@ import (
 	"github.com/warrenmq/warren/cluster/peer"
 )
 
-// members makes one membership change, because Raft allows only one at a time. The goal is that every node is a member,
-// and that up to MaxVoters live nodes vote, spread over as many zones as possible.
+// members makes one membership change, because Raft allows only one at a time. The goal is that every node is a member, and
+// that up to MaxVoters live nodes vote, spread over as many zones as possible.
 //
-// Forgotten nodes are removed first. A dead voter is demoted when another node can replace it. A vote moves between
-// zones by way of a temporary extra voter, and only while all voters are alive.
+// Forgotten nodes are removed first. A dead voter is demoted when another node can replace it. To rebalance zones, a new
+// voter is promoted before an old voter is demoted, and only while all voters are alive.
 func (t *leaderState) members(ctx context.Context, v view) error {
 	step, err := t.nextChange(ctx, v)
 	if err != nil || step == nil {

@@ -36,8 +36,8 @@ func TestVotesAreSpreadOverZones(t *testing.T) {
 	}
 }
 
-// All voters are in one zone when nodes from other zones join. The votes move one at a time and then stay. The number
-// of voters never drops, and the leader keeps its vote.
+// All voters are in one zone when nodes from other zones join. Voters are replaced one at a time until the set is stable. The
+// number of voters never drops, and the leader remains a voter.
 func TestVotesMoveToOtherZones(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		in := func(zone string) func(*Config) { return func(cfg *Config) { cfg.Self.Zone = zone } }

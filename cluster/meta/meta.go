@@ -41,7 +41,7 @@ type Meta struct {
 	transferTerm atomic.Uint64 // the last term in which this node attempted a leadership transfer
 }
 
-// New opens the node's part of the meta group; nothing runs before Run.
+// New creates this node's member of the meta group. Call Run to start it.
 func New(cfg Config) (*Meta, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -164,14 +164,13 @@ func (m *Meta) committed(e *pb.MetaEntry, index, term uint64) {
 // ClusterID returns the ID of the node's cluster, or "" if it has none yet.
 func (m *Meta) ClusterID() string { return m.bootstrap.clusterID() }
 
-// Formed is closed when the node belongs to a cluster.
+// Formed returns a channel that is closed once the node belongs to a cluster.
 func (m *Meta) Formed() <-chan struct{} { return m.formed }
 
 // Ready is closed when the node is registered and has applied all entries committed before its registration.
 func (m *Meta) Ready() <-chan struct{} { return m.ready }
 
-// View calls read with the definitions that this node has applied. read must not keep the Topology or call back
-// into Meta.
+// View passes this node's applied definitions to the callback, which must not retain the Topology or call back into Meta.
 func (m *Meta) View(read func(*topology.Topology)) {
 	m.fsm.view(func(s *state) { read(s.topology) })
 }
@@ -210,7 +209,7 @@ func (m *Meta) Nodes() (nodes []Node) {
 	return nodes
 }
 
-// Leader is the ServerID of the meta leader as this node sees it, or "".
+// Leader returns the ServerID of the meta leader, or "" if this node knows of no leader.
 func (m *Meta) Leader() string {
 	r := m.raft.Load()
 	if r == nil {

@@ -11,7 +11,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// expireRounds bounds the Expire commands of one housekeeping round, so that a mass expiry does not delay other work.
+// expireRounds limits the Expire commands per housekeeping round, so that a mass expiry does not delay other work.
 const expireRounds = 8
 
 // errOvertaken rejects an abandoned MQTT batch that arrives after a later batch from the same origin.
@@ -19,8 +19,8 @@ var errOvertaken = errors.New("a later MQTT batch of the same node was already a
 
 var errRestoreLevel = errors.New("restoring MQTT state requires cluster level 3; upgrade all nodes")
 
-// applyMQTT applies a batch of MQTT commands and deletes the queues of the sessions and shared subscriptions that it
-// ends. Unless it deletes a queue, it changes no definitions and so calls no topology watcher.
+// applyMQTT applies a batch of MQTT commands. If a command ends a session or shared subscription, the associated queues are
+// deleted. Only those deletions change definitions, so other batches do not notify topology watchers.
 func (s *state) applyMQTT(origin *session, c *pb.MetaCommand, eff *effects) (r topology.Result, outcomes []mqttstate.Outcome, err error) {
 	switch {
 	case s.level < level.Second:
@@ -42,7 +42,7 @@ func (s *state) applyMQTT(origin *session, c *pb.MetaCommand, eff *effects) (r t
 	outcomes, effects := s.mqtt.Apply(batch, func(name string) bool { return s.topology.VHost(name) != nil })
 	eff.evictions = append(eff.evictions, effects.Evictions...)
 	for _, ref := range effects.Delete {
-		// An exclusive queue belongs to a connection, which may be a newer one than the session's.
+		// Skip exclusive queues: the owning connection may be newer than the session being ended.
 		if q := s.topology.Queue(ref.VHost, ref.Name); q != nil && !q.Exclusive {
 			deleted, err := s.topology.Apply(topology.DeleteQueue{VHost: ref.VHost, Name: ref.Name})
 			if err != nil {
@@ -54,8 +54,8 @@ func (s *state) applyMQTT(origin *session, c *pb.MetaCommand, eff *effects) (r t
 	return r, outcomes, nil
 }
 
-// mqttSessions disconnects the MQTT sessions of processes that are gone, by the same rule as transients, and
-// handles the deadlines that have passed. Without such work it only looks at one entry per process and one deadline.
+// mqttSessions disconnects the MQTT sessions of dead processes, with the same timing as leaderState.transients, and handles
+// expired deadlines. When there is nothing to do, it reads only one entry per process and one deadline.
 func (t *leaderState) mqttSessions(ctx context.Context, v view) error {
 	if ready := t.m.cfg.ClockReady; ready != nil {
 		select {

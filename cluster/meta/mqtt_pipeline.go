@@ -17,21 +17,21 @@ import (
 )
 
 const (
-	// maxQueuedMQTT and maxQueuedMQTTBytes bound the commands that wait to be sent. Further ones are refused, except
-	// for Close and Abort, of which each connection has at most one.
+	// maxQueuedMQTT and maxQueuedMQTTBytes limit the send queue. When it is full, all commands are refused except Close and
+	// Abort, which are limited to one per connection.
 	maxQueuedMQTT      = 1 << 17
 	maxQueuedMQTTBytes = 64 << 20
 	// maxMQTTCommandBytes leaves room for the header of the batch.
 	maxMQTTCommandBytes = maxCommandBytes - 4096
-	// maxAwaitingVisibility bounds the applied batches that other nodes may still lack. At the limit, sending waits.
+	// maxAwaitingVisibility limits the batches applied here but not yet on all nodes. At the limit, sending blocks.
 	maxAwaitingVisibility = 256
 )
 
 var errMQTTStopped = errors.New("this node is shutting down")
 
-// mqttPipeline sends a node's MQTT commands to the meta group. Everything that is queued becomes one meta command,
-// and the next one is sent only when that has completed, which keeps the order and lets sessions share commits.
-// A batch that timed out cannot be applied after a later one: see applyMQTT.
+// mqttPipeline sends a node's MQTT commands to the meta group. It combines all queued commands into one batch and has only
+// one batch in flight, which preserves order and lets sessions share commits. A batch that timed out cannot be applied after
+// a later batch; see applyMQTT.
 type mqttPipeline struct {
 	m       *Meta
 	process mqttstate.Process
@@ -48,8 +48,8 @@ type mqttRequest struct {
 	encoded    []byte
 	done       func(mqttstate.Result, error)
 	queued     time.Time
-	retry      bool             // it is sent until it is applied; otherwise the session would stay connected forever
-	everywhere bool             // it completes when it is visible on every node
+	retry      bool             // resend until applied; otherwise the session would stay connected forever
+	everywhere bool             // complete the request only once it is visible on every node
 	abort      *mqttstate.Abort // sent next if the request's outcome is unknown
 }
 
@@ -185,8 +185,8 @@ func (p *mqttPipeline) send(ctx context.Context, requests []mqttRequest) {
 	}
 }
 
-// requeue handles a batch whose outcome is unknown. It puts the requests that must be retried, and an Abort for each
-// Open, at the front of the queue. It returns the other requests, and the queued ones that have waited too long.
+// requeue handles a batch whose outcome is unknown. It puts the requests that must be retried, and an Abort for each Open, at
+// the front of the queue. It returns the requests to fail: the rest of the batch, and timed-out queued ones.
 func (p *mqttPipeline) requeue(sent []mqttRequest) (failed []mqttRequest) {
 	var queue []mqttRequest
 	for _, r := range sent {
@@ -216,8 +216,8 @@ func (p *mqttPipeline) requeue(sent []mqttRequest) (failed []mqttRequest) {
 	return failed
 }
 
-// awaitVisibility completes requests when every node shows them. It is separate from run so that a slow node does
-// not delay session updates.
+// awaitVisibility completes requests once they are visible on every node. It runs separately from the send loop, so that a
+// slow node does not delay session updates.
 func (p *mqttPipeline) awaitVisibility(ctx context.Context) {
 	for waiting := range p.applied {
 		for range len(p.applied) { // one wait covers all batches so far

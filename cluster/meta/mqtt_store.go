@@ -23,12 +23,12 @@ func newMQTTStore(m *Meta) *MQTTStore {
 	}}
 }
 
-// MQTT returns this node's access to the replicated MQTT state. It works while Run runs.
+// MQTT returns the store for the replicated MQTT state. The store is usable only while Run is running.
 func (m *Meta) MQTT() *MQTTStore { return m.mqtt }
 
 // Apply implements mqttstate.Store.
 func (s *MQTTStore) Apply(ctx context.Context, c mqttstate.Command) (mqttstate.Result, error) {
-	var decided atomic.Bool // by the result or by ctx, whichever comes first
+	var decided atomic.Bool // set when the result arrives or ctx ends, whichever comes first
 	done := make(chan mqttstate.Outcome, 1)
 	open, isOpen := c.(mqttstate.Open)
 	s.Submit(c, func(r mqttstate.Result, err error) {

@@ -214,7 +214,7 @@ func TestMQTTOwnerLearnsOfEvictionsAfterAPartition(t *testing.T) {
 	}
 }
 
-// A session must not stay connected because its Close, or the result of its Open, was lost.
+// A session must be disconnected even if its Close command, or the result of its Open command, is lost.
 func TestMQTTSessionsCloseDespiteTimeouts(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		mqttCluster(c, func(cfg *Config) { cfg.DropAfter = time.Hour })

@@ -33,8 +33,8 @@ func nodeFromProto(p *pb.MetaNode) Node {
 		Version: p.GetVersion(), Epoch: p.GetEpoch(), Joined: p.GetJoined(), Since: p.GetSince(), Ended: p.GetEnded(), Drained: p.GetDrained(), Level: p.GetLevel()}
 }
 
-// superseded reports whether a newer server has joined with the same node name as id. If so, the disk of id is gone,
-// and that server will not return.
+// superseded reports whether a newer server has joined under the node name of the given server. If so, the old server has
+// lost its disk and will not return.
 func superseded(nodes []Node, id string) bool {
 	i := slices.IndexFunc(nodes, func(n Node) bool { return n.ID == id })
 	return i >= 0 && slices.ContainsFunc(nodes, func(n Node) bool {
@@ -48,14 +48,14 @@ func byID(a, b Node) int { return strings.Compare(a.ID, b.ID) }
 // modified.
 type GroupInfo struct {
 	ID uint64
-	// Initial are the replicas that the group was created with. Only they start an empty group, with this list as
-	// its configuration. The list is cleared once the group has had a leader, which then brings all other replicas
-	// up to date. A replica that has lost its log must not bootstrap the group again.
+	// Initial lists the replicas that the group was created with. Only these replicas may bootstrap the group, using this
+	// list as the Raft configuration. The list is cleared once the group has had a leader, so that a replica that loses its
+	// log is resynchronized by the leader instead of bootstrapping the group again.
 	Initial []string
 	// Replicas lists the current replicas, as the group's leader last reported them.
 	Replicas []string
-	// Target lists the desired replicas. The group's leader adds the missing ones, lets them catch up, and then removes
-	// the others.
+	// Target lists the desired replicas. The group's leader adds the missing replicas, lets them catch up, and then removes
+	// the replicas that are not listed.
 	Target    []string
 	Preferred string // the node that should lead it
 	Chosen    bool   // an operator has pinned Preferred, until Rebalance or until that node cannot lead
@@ -63,8 +63,8 @@ type GroupInfo struct {
 
 	Term, Index uint64 // position of the group's log at its leader's last report
 
-	// Life is the recovery epoch: the number of forced recoveries after a permanent loss of the majority. Heir is
-	// the source replica of the latest one, and Empty means that it started without data (see cluster/group).
+	// Life is the recovery epoch: the number of forced recoveries after a permanent loss of the majority. Heir is the source
+	// replica of the latest recovery, and Empty means that the recovery had no data (see cluster/group).
 	Life  uint64
 	Heir  string
 	Empty bool

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	noticeAttempts = 8 // attempts per follower while it has not stored the entry
+	noticeAttempts = 8 // maximum attempts to notify a follower that has not stored the entry yet
 	noticePause    = 2 * time.Millisecond
 )
 
@@ -104,7 +104,7 @@ func (n *notifier) send(ctx context.Context, wake <-chan struct{}, trans raft.Tr
 	}
 }
 
-// notify sends one notice. It returns true if a retry is pointless. CommitTimeout covers any failure.
+// notify sends one notice and returns false if a retry may help. If all attempts fail, CommitTimeout is the fallback.
 func (n *notifier) notify(trans raft.Transport, to raft.Server) bool {
 	index, term := n.last()
 	self := raft.ServerAddress(n.self)

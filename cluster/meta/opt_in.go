@@ -5,11 +5,11 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// maxOptInWarnings is how many queues and exchanges warnOfOptIns names.
+// maxOptInWarnings is the maximum number of queues and exchanges that warnOfOptIns logs.
 const maxOptInWarnings = 100
 
-// warnOfOptIns logs the queues and exchanges whose deduplication argument has no effect because it predates level 3.
-// Each meta leader does so once, when the cluster has that level.
+// warnOfOptIns logs the queues and exchanges whose deduplication argument is ignored because they were declared before
+// cluster level 3. Each meta leader logs them once, after the cluster has reached level 3.
 func (t *leaderState) warnOfOptIns(v view) {
 	if t.warnedOfOptIns || v.level < level.Third {
 		return

@@ -56,7 +56,7 @@ func (p *proposals) add(actor string, c *pb.MetaCommand) (*proposal, error) {
 	return prop, err
 }
 
-// addAll adds commands so that no batch is taken between them. After an error it returns those that it added.
+// addAll queues commands under one lock, so that they are batched together. On error it returns those already queued.
 func (p *proposals) addAll(commands []*pb.MetaCommand) (props []*proposal, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -109,8 +109,8 @@ func (p *proposals) finish(results []commandResult) {
 	}
 }
 
-// restored fails the waiting commands that an installed snapshot has already applied. Their results were lost with the
-// skipped entries.
+// restored fails the waiting commands that are already included in an installed snapshot. Their results are unknown, because
+// this node skipped their log entries.
 func (p *proposals) restored(o sessions) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -122,8 +122,8 @@ func (p *proposals) restored(o sessions) {
 	}
 }
 
-// run sends queued commands until ctx is canceled. send returns nil when the batch is committed. The callers are woken
-// when this node applies it.
+// run sends queued commands until ctx is canceled. The send function returns nil once a batch is committed. Proposers are
+// woken when this node applies the batch.
 func (p *proposals) run(ctx context.Context, send func(context.Context, *pb.MetaBatch) error) {
 	var sends sync.WaitGroup
 	defer sends.Wait()

@@ -13,8 +13,8 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// barrierEvery is the minimum interval between a node's read barriers. It limits the load on the leader,
-// however often refused clients retry.
+// barrierEvery is the minimum interval between a node's read barriers. It limits the load on the leader, no matter how often
+// clients retry rejected requests.
 const barrierEvery = 5 * time.Millisecond
 
 // barriers implements read barriers, which make reads linearizable. Callers that arrive while a barrier is in
@@ -84,8 +84,7 @@ func (m *Meta) Current(ctx context.Context) error {
 	}
 }
 
-// catchUp asks the leader how far the log is committed, waits until that is applied, and
-// extends the lease.
+// catchUp gets the commit index from the leader, waits until this node has applied that index, and extends the lease.
 func (m *Meta) catchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.ApplyTimeout)
 	defer cancel()
@@ -117,9 +116,9 @@ func (m *Meta) catchUp(ctx context.Context) error {
 	return fmt.Errorf("%w: %w (%w)", ErrUnavailable, err, ctx.Err())
 }
 
-// leaseHolder is this node's ID if it may request a lease, and otherwise "". Changes wait only
-// for registered nodes. A node that has not applied the previous barrier's index, perhaps
-// because its disk is stalled, could not use a lease and would only make changes wait.
+// leaseHolder returns this node's ID if it may request a lease, and otherwise "". The node must be registered, because
+// changes wait only for registered nodes. It must also have applied the previous barrier's index: a lagging node, such as one
+// with a stalled disk, could not use a lease and would only delay changes.
 func (m *Meta) leaseHolder() string {
 	if !m.registered() || m.fsm.progress.now() < m.barriers.index {
 		return ""
@@ -186,8 +185,8 @@ func (m *Meta) committedIndex(ctx context.Context) (uint64, error) {
 	return m.lastChange(index, &e), nil
 }
 
-// verifyTerm fails unless a majority of the voters is in term. A leader of a later term that was elected before
-// the call would have needed the vote of one of them, and that voter would already be in the later term.
+// verifyTerm returns an error unless a majority of the voters is still in the given term. Success proves that no newer leader
+// was elected before the call, because the election would have moved one of those voters to a later term.
 func (m *Meta) verifyTerm(ctx context.Context, r *raft.Raft, term uint64) error {
 	conf := r.GetConfiguration()
 	if err := conf.Error(); err != nil {

@@ -11,17 +11,17 @@ import (
 
 // GroupLoad describes a group's current load, as input to SpreadLeaders.
 type GroupLoad struct {
-	Selected int    // its queues that count toward the balance
+	Selected int    // number of the group's queues selected for rebalancing
 	Leader   string // ServerID of its current leader; "": none
 }
 
-// SpreadLeaders assigns groups to the running nodes for which eligible is true, so that these lead the
-// selected queues as evenly as whole groups allow. It returns the leader of every group that has selected
-// queues or that it reassigned, and omits groups that no eligible node can lead.
+// SpreadLeaders distributes the leadership of the selected queues over the eligible running nodes, as evenly as possible
+// without splitting groups. It returns the new leader of every group that has selected queues or was reassigned, and omits
+// groups that no eligible node can lead.
 //
-// It stores the assignment as the groups' preferred nodes; the current leaders carry it out. A group whose
-// preferred node is not eligible keeps that preference, so it returns when the node does. The caller must
-// request the transfer of such a group.
+// The assignment is stored as each group's preferred leader, and the current leaders perform the transfers. An ineligible
+// preferred leader is not overwritten, so leadership moves back once that node is available again. For such a group, the
+// caller must request the transfer itself.
 func (m *Meta) SpreadLeaders(ctx context.Context, loads map[uint64]GroupLoad, eligible func(serverID string) bool) (map[uint64]string, error) {
 	v := view{alive: m.living(), queues: make(map[uint64]int)}
 	m.fsm.view(func(s *state) {
@@ -52,8 +52,8 @@ func (m *Meta) SpreadLeaders(ctx context.Context, loads map[uint64]GroupLoad, el
 	return leaders, nil
 }
 
-// changeTogether proposes commands in one batch, as far as they fit, and waits until they are visible on every
-// node. If the meta leader saw half of a swap, it would give the node that lacks a group another one.
+// changeTogether proposes commands in one batch, if they fit, and waits until they are visible on every node. If the meta
+// leader saw only half of a swap, it would assign an extra group to the node that is temporarily one short.
 func (m *Meta) changeTogether(ctx context.Context, commands []*pb.MetaCommand) error {
 	if len(commands) == 0 {
 		return nil
@@ -135,9 +135,9 @@ func (p *leaderPlan) leadership(g GroupInfo) (placement.Leadership, bool) {
 	return l, true
 }
 
-// pin marks groups with selected queues as Chosen if automatic balancing (leaderState.even) would move them again. The
-// two can disagree, because automatic balancing ignores name patterns, groups of a non-default size, and the groups of
-// unavailable nodes.
+// pin marks groups with selected queues as Chosen if automatic balancing (leaderState.even) would undo the plan. That can
+// happen because automatic balancing ignores name patterns, groups of a non-default size, and the groups of unavailable
+// nodes.
 func (p *leaderPlan) pin() {
 	var (
 		infos  []*GroupInfo

@@ -36,7 +36,7 @@ type Remains struct {
 	Group   uint64
 	Missing []string // nodes with a replica that are down or cannot open it
 	Heir    string   // the recovery source: the responding node with the longest log, or "" if none has data
-	Corrupt []string // those of Missing whose replica is closed because it is corrupt
+	Corrupt []string // the nodes in Missing whose replica is closed because of corruption
 	// UnreadableEntries counts the entries that are erased from the end of the log of a corrupt recovery source.
 	UnreadableEntries uint64
 
@@ -118,8 +118,8 @@ func (m *Meta) planRecovery(ctx context.Context, g GroupInfo) (Remains, error) {
 	return m.considerClosed(ctx, r, most, closed)
 }
 
-// considerClosed adds the corrupt replicas on the given nodes to a plan. One of them becomes the recovery source if the
-// readable part of its log is the longest so far.
+// considerClosed adds the corrupt replicas on the given nodes to a recovery plan. A corrupt replica becomes the recovery
+// source if the readable part of its log is longer than every log seen so far.
 func (m *Meta) considerClosed(ctx context.Context, r Remains, most peer.Replica, nodes []string) (Remains, error) {
 	if m.cfg.ClosedReplica == nil {
 		return r, nil
@@ -207,8 +207,7 @@ func (s *state) forceRecovery(c *pb.MetaRenew) error {
 	return nil
 }
 
-// recoverLostGroups restarts, as empty groups, those groups whose replicas were all on removed nodes and of
-// which no data survives.
+// recoverLostGroups re-creates a group as empty if all its replicas were on removed nodes and none of its data survives.
 func (t *leaderState) recoverLostGroups(ctx context.Context, v view) error {
 	if slices.ContainsFunc(v.nodes, func(n Node) bool { return !v.alive[n.ID] }) {
 		return nil // the node that is down may have a replica that was not reported yet

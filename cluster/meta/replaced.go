@@ -8,13 +8,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// replacing wraps the state machine so that restoring a snapshot also deletes the entries that it replaces.
+// replacing wraps the state machine so that restoring a snapshot also deletes the superseded log entries.
 type replacing struct {
 	*fsm
 	stores Stores
 }
 
-// Restore runs for a leader's snapshot and at every start, so it also recovers from a crash between its two steps.
+// Restore restores a snapshot, then deletes superseded entries. It runs at every start, so a crash in between is safe.
 func (r replacing) Restore(from io.ReadCloser) error {
 	if err := r.fsm.Restore(from); err != nil {
 		return err
@@ -27,11 +27,11 @@ func (r replacing) Restore(from io.ReadCloser) error {
 	return nil
 }
 
-// dropReplaced deletes the entries up to the newest snapshot, unless the log matches it (Raft paper, figure 13).
-// hashicorp/raft always keeps the trailing entries. Some may be uncommitted, and as leader it would send them to a
-// lagging follower as if they were committed.
+// dropReplaced deletes the entries up to the newest snapshot, unless the log matches that snapshot (Raft paper, figure 13).
+// hashicorp/raft always keeps the trailing entries. Some may be uncommitted, and if this node became leader, it would send
+// them to a lagging follower as if they were committed.
 //
-// If applied does not exceed an older snapshot, Raft has fallen back to that snapshot and still needs the log.
+// If the applied index is not beyond an older snapshot, Raft has fallen back to that snapshot and still needs the log.
 func dropReplaced(st Stores, applied uint64) error {
 	taken, err := st.Snapshots.List()
 	if err != nil || len(taken) == 0 || (len(taken) > 1 && applied <= taken[1].Index) {

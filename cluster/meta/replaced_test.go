@@ -30,7 +30,7 @@ func TestSnapshotDiscardsUncommittedEntries(t *testing.T) {
 			first, _ := rest[0].disk.FirstIndex()
 			other, _ := rest[1].disk.FirstIndex()
 			last, _ := rest[0].disk.LastIndex()
-			rest[0].running().Apply(t.Context(), declare(fmt.Sprint("q", last))) // fails until one of them leads
+			rest[0].running().Apply(t.Context(), declare(fmt.Sprint("q", last))) // fails until the remaining nodes elect a leader
 			return min(first, other) > before+20
 		})
 		if _, err := rest[0].running().Apply(t.Context(), declare("newest")); err != nil {

@@ -12,8 +12,8 @@ func (m *Meta) Replaced(id string) bool {
 	return slices.Contains(m.Forgotten(), id) || superseded(m.Nodes(), id)
 }
 
-// AwaitsVote reports whether the meta group still needs this node to become a voter, or still counts the server that
-// this node has replaced.
+// AwaitsVote reports whether this node still has to be promoted to voter in the meta group, or the server that it replaced is
+// still a voter.
 func (m *Meta) AwaitsVote() bool {
 	s, intact := m.Status(), 0
 	for _, id := range s.Voters {

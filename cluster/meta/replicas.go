@@ -20,7 +20,7 @@ var (
 	ErrTooMany = fmt.Errorf("a queue group can have at most %d replicas", MaxReplicas)
 	// ErrNoOther means that the group would be left with too few replicas.
 	ErrNoOther = errors.New("no other node is available to take over the replica")
-	// ErrNoExchange says that one node would lead more groups than its share.
+	// ErrNoExchange means that no group can be swapped in return, so one node would lead more than its share.
 	ErrNoExchange = errors.New("cannot keep leaders balanced: the target node leads no queue group that it can swap with the current leader")
 
 	errChanged = errors.New("the queue group's replicas were changed by a concurrent operation; try again")
@@ -47,8 +47,8 @@ func (m *Meta) AddReplica(ctx context.Context, group uint64, name string) error 
 	return m.retarget(ctx, g, append(slices.Clone(g.Target), id), g.Preferred, false)
 }
 
-// GrowGroup adds replicas until the group has count, or one on every available node. They are placed as for a new
-// group.
+// GrowGroup adds replicas until the group has the given number or has a replica on every available node. Placement follows
+// the same rules as for a new group.
 func (m *Meta) GrowGroup(ctx context.Context, group uint64, count int) error {
 	g, err := m.existing(group)
 	if err != nil {
@@ -128,8 +128,8 @@ func (m *Meta) Rebalance(ctx context.Context) error {
 	return nil
 }
 
-// exchange gives g's preferred leader another group, taken from the node to. It prefers a group whose leader no
-// operator has chosen.
+// exchange compensates g's current preferred leader by giving it one of the destination node's groups. It prefers a group
+// that no operator has pinned.
 func (m *Meta) exchange(ctx context.Context, g GroupInfo, to string) error {
 	if _, known := m.Node(g.Preferred); !known {
 		return nil // the preferred node was forgotten
@@ -161,8 +161,8 @@ func (m *Meta) retarget(ctx context.Context, g GroupInfo, target []string, prefe
 	return nil
 }
 
-// named looks up a node by name, and prefers the running one if there are several. open reports whether it can accept a
-// replica.
+// named looks up a node by name, and prefers a running node if several match. The boolean reports whether the node can accept
+// a replica.
 func (m *Meta) named(name string) (id string, open bool, err error) {
 	alive := m.living()
 	for _, n := range m.Nodes() {

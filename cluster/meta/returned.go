@@ -8,8 +8,8 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// reinstate re-registers processes that were declared dead and have returned, which clears Node.Ended. New queue
-// leaders do not wait for a process with that mark, so the mark must not outlast the outage.
+// reinstate re-registers processes that were declared dead and have returned, which clears Node.Ended. New queue leaders do
+// not wait for a process with Ended set, so the flag must be cleared once the outage is over.
 func (t *leaderState) reinstate(ctx context.Context, v view) error {
 	var errs error
 	for _, n := range v.nodes {

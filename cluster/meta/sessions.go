@@ -7,10 +7,9 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// sessions is the deduplication table (Raft thesis, section 6.3). For each node that proposes commands, called
-// their origin, it records which ones are applied, so that a retry is not applied twice. An origin has a
-// bounded number of commands in flight. All commands below its floor are applied or abandoned, and are always
-// refused. So a session never grows beyond that bound.
+// sessions is the deduplication table (Raft thesis, section 6.3). For each origin (proposing node), it records the applied
+// commands, so that a retry is not applied twice. Commands numbered below the session's floor were applied or abandoned, and
+// are always refused. A session's size is therefore bounded by the limit on an origin's in-flight commands.
 type sessions map[string]*session
 
 type session struct {
@@ -21,8 +20,8 @@ type session struct {
 	lastMQTT uint64 // number of the last applied MQTT command; see applyMQTT
 }
 
-// enter updates the origin's session for a batch and reports whether the batch may be applied. A batch from an
-// earlier process of the node may not.
+// enter updates the origin's session for a batch and reports whether the batch may be applied. It rejects batches from an
+// earlier process of the origin node.
 func (o sessions) enter(b *pb.MetaBatch) (*session, bool) {
 	rec := o[b.GetOrigin()]
 	switch {

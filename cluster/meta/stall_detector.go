@@ -22,19 +22,19 @@ type stallDetector struct {
 
 	mu    sync.Mutex
 	last  uint64
-	ticks map[uint64]int // checks that each operation in flight has seen
+	ticks map[uint64]int // for each operation in flight, the number of checks since it began
 }
 
-// stallTicks is the number of checks within one limit. The detector counts checks instead of measuring time,
-// because every write would look stalled to a process that was suspended and resumed.
+// stallTicks is the number of checks per stall timeout. The detector counts checks instead of measuring time, because
+// otherwise every pending write would look stalled after the process is suspended and resumed.
 const stallTicks = 6
 
 func newStallDetector(limit time.Duration) *stallDetector {
 	return &stallDetector{limit: limit, failed: make(chan error, 1), ticks: make(map[uint64]int)}
 }
 
-// WriteProgress reports on writes to the group's log, stable store and bootstrap state, as
-// stall.Source.Progress describes.
+// WriteProgress reports the progress of writes to the group's log, stable store and bootstrap state. See
+// stall.Source.Progress.
 func (m *Meta) WriteProgress() (completed uint64, pending bool) { return m.stalls.writes.Progress() }
 
 // do runs and monitors a write.
@@ -56,7 +56,7 @@ func (g *stallDetector) do(write func() error) error {
 	return err
 }
 
-// fail ends run. Only the first error is kept.
+// fail makes g.run return err. Only the first error is kept.
 func (g *stallDetector) fail(err error) {
 	select {
 	case g.failed <- fmt.Errorf("disk I/O for the meta group failed: %w", err):

@@ -36,7 +36,7 @@ func TestRestartedNodeCanBeForceRecoveredAlone(t *testing.T) {
 	})
 }
 
-// The other nodes are lost when a deposed leader has received a snapshot but no later entry.
+// A deposed leader installs a snapshot, and the other nodes are lost before it receives any later entry.
 func TestStandaloneRecoveryDropsEntriesReplacedByASnapshot(t *testing.T) {
 	for _, c := range []struct {
 		name       string
@@ -59,7 +59,7 @@ func TestStandaloneRecoveryDropsEntriesReplacedByASnapshot(t *testing.T) {
 	}
 }
 
-// The forced recovery removes every other registered node for good, so a new node must register after it.
+// A forced recovery permanently removes all other registered nodes, so a new node must not register until it is done.
 func TestNewNodesWaitForAPendingForcedRecovery(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		a := c.addAll(func(cfg *Config) { cfg.Expect = 1 }, "a")[0]

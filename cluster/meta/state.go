@@ -94,13 +94,13 @@ type effects struct {
 	reassigned bool // the assignments of shovels and federation links changed
 }
 
-// apply applies an entry. The source, which may be nil, has no influence on the state.
+// apply applies an entry. The event source may be nil and does not affect the state.
 func (s *state) apply(index uint64, e *pb.MetaEntry, source *eventSource) effects {
 	var eff effects
 	s.applied = index
 	for _, b := range e.GetBatches() {
 		if slices.Contains(s.forgotten, b.GetOrigin()) {
-			continue // its session is deleted, so duplicates could not be detected
+			continue // the origin's session was deleted, so duplicates cannot be detected
 		}
 		rec, ok := s.sessions.enter(b)
 		if !ok {
@@ -222,8 +222,8 @@ func (s *state) form(f *pb.MetaForm, eff *effects) (r topology.Result, err error
 	return r, nil
 }
 
-// register records a node or its new process, which overlaps with the processes in alive. It drops the transient queues
-// of the node's earlier processes. A new server with a known name replaces the old one as preferred leader.
+// register records a new node or a restarted process, and its overlap with the given live processes. It drops the transient
+// queues of the node's earlier processes. A server that reuses a name takes over as preferred leader.
 func (s *state) register(index uint64, n Node, alive []*pb.MetaProcess) (topology.Result, error) {
 	if slices.Contains(s.forgotten, n.ID) {
 		return topology.Result{}, fmt.Errorf("node %s: %w", n.ID, ErrForgotten)

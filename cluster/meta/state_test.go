@@ -114,7 +114,7 @@ func randomEntry(rng *rand.Rand) *pb.MetaEntry {
 	return e
 }
 
-// Replicas that apply equal entries are equal, also across snapshots.
+// Replicas that apply the same entries reach the same state, even if they restore snapshots along the way.
 func TestReplicasStayEqual(t *testing.T) {
 	for seed := range uint64(50) {
 		rng := rand.New(rand.NewPCG(seed, 3))

@@ -89,9 +89,9 @@ func verifyVotes(db *database) (last uint64, err error) {
 	return last, err
 }
 
-// Verify reads the meta group's stores in dir without changing them, and returns the number of entries and
-// intact snapshots. renewed means that the stores replace corrupt ones; they pass only once resynchronization
-// has started. If another process has the database open, Verify waits briefly and fails.
+// Verify reads the meta group's stores in dir without changing them, and returns the number of entries and intact snapshots.
+// Set renewed if the stores were re-created after corruption; Verify then fails until resynchronization has started. If
+// another process has the database open, Verify waits briefly and fails.
 func Verify(dir string, renewed bool) (entries, intact int, err error) {
 	path := filepath.Join(dir, storeName)
 	if _, err := os.Stat(path); err != nil {
@@ -119,8 +119,8 @@ func Verify(dir string, renewed bool) (entries, intact int, err error) {
 	return entries, intact, errors.Join(err, unread, corrupt, db.Close())
 }
 
-// verifyResyncStarted fails for stores that replace corrupt ones and are still waiting for the other nodes
-// (Released).
+// verifyResyncStarted returns an error if the stores were re-created after corruption and the leader has not demoted this
+// node yet (see Released).
 func verifyResyncStarted(stable raft.StableStore, renewed bool) error {
 	kept, err := readBootstrapState(stable)
 	if err == nil && (kept.GetLost() || (renewed && kept == nil)) {
@@ -150,7 +150,7 @@ func verifyEntries(l checkedLog, from, snapshot uint64) (entries int, err error)
 	return entries, err
 }
 
-// readable calls read and turns a panic into ErrCorrupt, because BoltDB panics on corrupt pages.
+// readable runs the callback and converts a panic to ErrCorrupt, because BoltDB panics on corrupt pages.
 func readable(read func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {

@@ -142,7 +142,7 @@ func TestReplacementStoresCountOnceResyncBegins(t *testing.T) {
 	}
 }
 
-// A corrupt snapshot loses nothing as long as the log reaches back to an older one.
+// A corrupt snapshot causes no data loss if the log still has all entries since an older snapshot.
 func TestCorruptSnapshotIsALossOnlyIfTheLogCannotReplaceIt(t *testing.T) {
 	dir := t.TempDir()
 	st, closer, err := OpenStores(dir)
@@ -194,7 +194,7 @@ func TestLogWithAGapBelowASnapshotIsIntact(t *testing.T) {
 	closer.Close()
 }
 
-// take makes a snapshot up to an entry.
+// take creates a snapshot at the given index.
 func take(t *testing.T, st Stores, index uint64) {
 	t.Helper()
 	sink, err := st.Snapshots.Create(1, index, 1, raft.Configuration{}, 1, nil)

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// WatchUserLimits calls w with the limits of each user who has any, and again whenever a user's limits change. limits is
-// empty when the user has none left, and must not be changed. w must not block and must not call WatchUserLimits.
+// WatchUserLimits calls w for each user who has limits, and again whenever a user's limits change. The map is empty if all of
+// the user's limits were removed. w must not modify the map, block, or call WatchUserLimits.
 func (m *Meta) WatchUserLimits(w func(user string, limits map[string]int64)) {
 	f := m.fsm
 	f.order.Lock()

@@ -40,7 +40,7 @@ type remote struct {
 	applied  uint64
 	want     uint64
 	inFlight bool
-	silent   bool          // timed out; until it responds, callers wait only for its lease to expire
+	silent   bool          // a query timed out; until the node responds, callers wait only for its lease to expire
 	changed  chan struct{} // closed and replaced when a query completes
 }
 
@@ -48,8 +48,8 @@ func newVisibility(conns Conns, timeout time.Duration) *visibility {
 	return &visibility{timeout: timeout, conns: conns, queries: make(chan appliedQuery), nodes: make(map[process]*remote)}
 }
 
-// AwaitVisible returns when every other registered node has either applied a committed index or lost any lease that
-// predates it. That takes at most VisibleTimeout, by which time all such leases have expired (see Lease). It fails with
+// AwaitVisible waits until every other registered node has applied the given committed index or no longer holds a lease from
+// before that commit. This takes at most VisibleTimeout, after which all such leases have expired (see Lease). It returns
 // ErrUnavailable if ctx ends first.
 func (m *Meta) AwaitVisible(ctx context.Context, index uint64) error {
 	v := m.visibility
@@ -73,11 +73,11 @@ func (m *Meta) AwaitVisible(ctx context.Context, index uint64) error {
 		if applied >= index {
 			continue
 		}
-		// A node that responds is waited for even without a lease, so that listings through it show
-		// the change. The others are waited for only as long as their leases last.
+		// Wait for a responsive node even if it has no lease, so that listings served by that node show the change. Wait for
+		// an unresponsive node only until its lease expires.
 		deadline := expired
 		if silent || !running[id] {
-			if e, err := expiries(); err == nil { // otherwise the full timeout is safe
+			if e, err := expiries(); err == nil { // on error, wait for the full timeout, which is always safe
 				deadline = e.of(id)
 			}
 		}
@@ -126,7 +126,7 @@ func (m *Meta) otherProcesses() (others []process, running map[string]bool) {
 	return others, running
 }
 
-// await reports whether a node applies the index before the deadline and the end of ctx.
+// await waits for a node to apply the index. It returns false if the deadline passes or ctx is canceled first.
 func (v *visibility) await(ctx context.Context, id string, r *remote, index uint64, deadline time.Time) bool {
 	for {
 		applied, _, news := r.state()
@@ -146,7 +146,7 @@ func (v *visibility) await(ctx context.Context, id string, r *remote, index uint
 	}
 }
 
-// remotes finds the records of the processes and drops those of earlier ones.
+// remotes returns the tracking state for each given process, and discards the state of earlier processes.
 func (v *visibility) remotes(all []process) []*remote {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -23,13 +23,13 @@ const (
 
 // atomicVotes makes a vote atomic on a store that writes one key per transaction.
 //
-// Raft sets the vote's term and then its candidate. A crash in between would leave a vote for the previous
-// candidate in the new term, which Raft grants again without comparing logs. So the value of keyVoteCandidate is
-// a record of the whole vote, and both keys are read from that record.
+// Raft sets the vote's term and then its candidate. A crash in between would record a vote for the previous candidate in the
+// new term, and Raft would grant that vote again without comparing logs. So keyVoteCandidate stores a record with both the
+// term and the candidate, and reads of either key use that record.
 //
-// Releases up to level 3 read the two keys directly, so keyVoteTerm is still written. After a downgrade they take
-// the record for an unknown candidate, and grant no vote in that term. Their next vote overwrites the record with
-// a bare candidate, which belongs to the term in keyVoteTerm. A record under a new key would go stale instead.
+// Releases up to level 3 read the two keys directly, so keyVoteTerm is still written. After a downgrade, they interpret the
+// record as an unknown candidate and grant no vote in that term. Their next vote overwrites the record with a plain candidate
+// name, whose term is in keyVoteTerm. A record under a separate key would instead go stale.
 //
 // Raft reads and writes votes on one goroutine.
 type atomicVotes struct{ raft.StableStore }
@@ -71,7 +71,7 @@ func (s atomicVotes) GetUint64(key []byte) (uint64, error) {
 	if string(key) == keyVoteTerm {
 		value, err := s.StableStore.Get([]byte(keyVoteCandidate))
 		if err != nil {
-			return 0, err // a term without a candidate is no vote
+			return 0, err // a term without a candidate does not count as a vote
 		}
 		if isVoteRecord(value) {
 			return binary.BigEndian.Uint64(value[1:]), nil

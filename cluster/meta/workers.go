@@ -18,25 +18,25 @@ import (
 const (
 	// workerFailover is how long gossip must report a node as down before its workers are moved.
 	workerFailover = 2 * time.Second
-	// workerFenceWait is how long the next owner of a worker waits for an unreachable one. By then that node has
-	// either seen the new assignment or failed to renew its lease for FenceAfter. The rest is its time to stop.
+	// workerFenceWait is how long a worker's new owner waits for an unreachable old owner. It allows for the old owner to see
+	// the new assignment or fail to renew its lease for FenceAfter, plus time to stop the worker.
 	workerFenceWait = leaseBound + workerstate.FenceAfter + 3*time.Second
-	// workerStopWait is how long the next owner waits for a reachable one, which may be cleaning up on a remote broker.
+	// workerStopWait is how long a new owner waits for a reachable old owner, which may be cleaning up a remote broker.
 	workerStopWait = 30 * time.Second
-	// workerBalanceAfter is how long the set of eligible nodes must be unchanged before workers move for balance,
-	// so that a rolling restart does not move them more often than necessary.
+	// workerBalanceAfter is how long the set of eligible nodes must be stable before workers are rebalanced, so that a
+	// rolling restart does not move workers more often than necessary.
 	workerBalanceAfter = 30 * time.Second
-	// workerLeaseWait is how long a node with runnable workers may request no lease before they are moved. Such a
-	// node has stopped them, although gossip reports it as alive: its disk is stalled, or it cannot reach the leader.
+	// workerLeaseWait is how long a node may go without requesting a lease before its runnable workers are moved. Such a node
+	// looks alive in gossip, but has stopped its workers because of a disk stall or an unreachable leader.
 	workerLeaseWait = 2 * workerstate.FenceAfter
-	// workerExclusion is how long that node then gets no workers, unless it requests a lease. The limit is needed
-	// because a node that has recovered requests no lease while it is idle.
+	// workerExclusion is how long a node gets no workers after exceeding workerLeaseWait, unless it requests a lease. The
+	// exclusion must expire, because a recovered node does not request a lease while it is idle.
 	workerExclusion = 5 * time.Minute
-	// workerBatch is the number of commands in one log entry of the leader's plan.
+	// workerBatch is the maximum number of assignment commands that the leader puts in one log entry.
 	workerBatch = 1024
 )
 
-// applyWorkers applies a batch of broker/workerstate.
+// applyWorkers applies an encoded batch of workerstate commands.
 func (s *state) applyWorkers(encoded []byte, eff *effects) (topology.Result, []bool, error) {
 	if err := s.topology.RequireLevel(level.Third, "running shovels and federation links"); err != nil {
 		return topology.Result{}, nil, err
@@ -50,7 +50,7 @@ func (s *state) applyWorkers(encoded []byte, eff *effects) (topology.Result, []b
 	return topology.Result{Changes: r.Changes}, r.Accepted, nil
 }
 
-// WorkerStore is this node's access to the replicated state of shovels and federation links.
+// WorkerStore provides access to the replicated state of shovels and federation links.
 type WorkerStore struct {
 	m      *Meta
 	wanted atomic.Pointer[func() []workerstate.Wanted]
@@ -59,16 +59,16 @@ type WorkerStore struct {
 // Workers returns the store of shovels and federation links.
 func (m *Meta) Workers() *WorkerStore { return &m.workers }
 
-// Manage sets the function that lists the defined workers. While this node leads the meta group, it assigns them.
+// Manage sets the function that lists the defined workers. The meta leader assigns those workers to nodes.
 func (w *WorkerStore) Manage(wanted func() []workerstate.Wanted) {
 	w.wanted.Store(&wanted)
 	w.Replan()
 }
 
-// Replan makes the leader, if it is this node, check the assignments now instead of within a second.
+// Replan rechecks the assignments now instead of within the next second. It has an effect only on the meta leader.
 func (w *WorkerStore) Replan() { w.m.wakeHousekeeping() }
 
-// Watch calls changed after assignments change. It must not block.
+// Watch registers a callback that runs after assignments change. The callback must not block.
 func (w *WorkerStore) Watch(changed func()) {
 	f := w.m.fsm
 	f.order.Lock()
@@ -76,7 +76,7 @@ func (w *WorkerStore) Watch(changed func()) {
 	f.reassigned = append(f.reassigned, changed)
 }
 
-// Read calls read with the state that this node has applied. read must not keep it or call back into Meta.
+// Read passes this node's applied state to the callback, which must not retain the state or call back into Meta.
 func (w *WorkerStore) Read(read func(*workerstate.State)) {
 	w.m.fsm.view(func(s *state) { read(s.workers) })
 }
@@ -90,8 +90,8 @@ func (w *WorkerStore) Current() bool {
 	return false
 }
 
-// Apply replicates a batch, and returns for each command whether it was accepted, once this node has applied it.
-// After an error, the batch may or may not be applied.
+// Apply replicates a batch and waits until this node has applied it. The result reports which commands were accepted. After
+// an error, the batch may or may not be applied.
 func (w *WorkerStore) Apply(ctx context.Context, batch []workerstate.Command) ([]bool, error) {
 	if err := level.Require("running shovels and federation links", level.Third, w.m.Level()); err != nil {
 		return nil, err // an older node cannot decode the command
@@ -103,13 +103,13 @@ func (w *WorkerStore) Apply(ctx context.Context, batch []workerstate.Command) ([
 	return out.accepted, out.err
 }
 
-// workerTimers is what the leader has observed of the workers. A new leader starts all waits again.
+// workerTimers holds the start times for the meta leader's worker timeouts. A new leader restarts all timeouts.
 type workerTimers struct {
 	eligible      []workerstate.Process
 	eligibleSince time.Time
-	stopping      map[workerstate.Assignment]time.Time // when each was first seen on a Stopping list
-	runnable      map[workerstate.Process]time.Time    // since when each has owned a runnable worker
-	excluded      map[workerstate.Process]time.Time    // when each was found not to renew its lease
+	stopping      map[workerstate.Assignment]time.Time // when each assignment was first seen on a Stopping list
+	runnable      map[workerstate.Process]time.Time    // when each process began to own a runnable worker
+	excluded      map[workerstate.Process]time.Time    // when each process was excluded for not renewing its lease
 }
 
 // assignWorkers brings the assignments in line with the definitions and the nodes.
@@ -120,7 +120,7 @@ func (t *leaderState) assignWorkers(ctx context.Context, v view) error {
 		return nil
 	}
 	wanted := (*list)()
-	// The second round releases the assignments that the first one took from processes that have exited.
+	// Run twice: round 1 revokes the assignments of exited processes, and round 2 releases them.
 	for range 2 {
 		var batch []workerstate.Command
 		store.Read(func(s *workerstate.State) {
@@ -182,7 +182,7 @@ func (t *leaderState) workerCluster(v view) workerstate.Cluster {
 	excluded := timers.isExcluded
 	if others := slices.DeleteFunc(slices.Clone(eligible), excluded); len(others) > 0 {
 		eligible = others
-	} else { // a node that may recover is better than none
+	} else { // every node is excluded, so ignore the exclusions: a node may recover
 		excluded = func(workerstate.Process) bool { return false }
 	}
 	if !slices.Equal(eligible, timers.eligible) {
@@ -212,7 +212,7 @@ func (t *leaderState) workerCluster(v view) workerstate.Cluster {
 	}
 }
 
-// warnOfPausedLinks names the shovels and federation upstreams that the upgrade to level 3 has found.
+// warnOfPausedLinks logs the shovels and federation upstreams that were paused by the upgrade to level 3.
 func (m *Meta) warnOfPausedLinks(vhost string) {
 	var parameters []topology.Parameter
 	m.View(func(t *topology.Topology) { parameters = t.Parameters() })

@@ -49,7 +49,7 @@ func TestWorkersNeedLevel3AndAreInTheSnapshot(t *testing.T) {
 	}
 }
 
-// Nothing releases assignments here, as if every worker hung.
+// This test never releases an assignment, which simulates hung workers.
 func TestTheNextOwnerWaitsUntilAnIsolatedOneIsFenced(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(knows(level.Third), "a", "b", "c")
@@ -111,7 +111,7 @@ func manageWorkers(nodes []*simNode) {
 	}
 }
 
-// workersOf counts the records in which the leader has the node as the owner or as a previous owner.
+// workersOf counts the workers whose current or previous owner is n, according to the meta leader.
 func (c *simCluster) workersOf(n *simNode) (count int) {
 	c.leader().running().Workers().Read(func(s *workerstate.State) {
 		for r := range s.Records() {

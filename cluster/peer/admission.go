@@ -39,7 +39,7 @@ type holder struct {
 	serverID string
 	epoch    uint64
 	process  string
-	conns    map[*inbound]struct{} // open connections on which it has called
+	conns    map[*inbound]struct{} // open connections over which the process has made calls
 }
 
 // admit checks one call. The first admitted call binds a connection to its caller.
@@ -89,8 +89,8 @@ func (a *admission) accepted(serverID string) accepted {
 	return accepted{epoch: h.epoch, process: h.process, connected: len(h.conns) > 0}
 }
 
-// bind assigns the connection to its caller, unless another node holds the name. If the caller replaces another
-// process, bind closes that process's connections and reports true.
+// bind assigns the connection to the calling peer, unless another node holds the peer's name. If the peer replaces an earlier
+// process, bind closes the earlier process's connections and returns true.
 func (a *admission) bind(in *inbound, caller Caller, process string) (replaced bool, err error) {
 	var stale []*inbound
 	defer func() { // after the unlock

@@ -16,7 +16,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// absentCheck is how often a request that waits for an unreachable peer checks whether it is still needed.
+// absentCheck is how often to check whether a request blocked on an unreachable peer is still needed.
 const absentCheck = 200 * time.Millisecond
 
 // AppendEntries sends the requests that bypass the pipeline: heartbeats, the first requests to a follower, and those
@@ -52,8 +52,8 @@ func (t *Transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, r *raf
 	}
 }
 
-// prompt proposes a barrier, so that Raft sends a returned peer its missing entries now. Otherwise Raft would wait for
-// the next proposal.
+// prompt proposes a barrier, so that Raft immediately sends the missing entries to a peer that is reachable again. Otherwise
+// Raft would wait for the next proposal.
 func (t *Transport) prompt() {
 	if r := t.raft.Load(); r != nil {
 		go r.Barrier(t.all.cfg.CallTimeout) // returns when Raft has accepted it, or after the timeout
@@ -147,12 +147,11 @@ func (t *Transport) sendAppend(stream appendStream, r *raft.AppendEntriesRequest
 // errNotStored means that the follower's log matches the leader's, but its disk cannot store the entries.
 var errNotStored = errors.New("the entries could not be stored")
 
-// recordResponse converts a follower's response to r into Raft's type, and counts it toward the lease. The
-// response has the follower's last index from before it stored r.
+// recordResponse converts a follower's response to r into Raft's type, and counts it toward the lease. The response has the
+// follower's last index from before it stored r.
 //
-// A follower that failed to store r rejects it in the same way as one whose log differs. Raft would search
-// further and further back for the difference, and finally send a snapshot that the follower does not need. So
-// that case is returned as an error.
+// If the follower failed to store r, recordResponse returns an error. Raft would mistake that rejection for a log mismatch,
+// search further and further back for a matching entry, and finally send a snapshot that the follower does not need.
 func (t *Transport) recordResponse(id raft.ServerID, r *raft.AppendEntriesRequest,
 	sent time.Time, a *pb.RaftAppendAnswer, resp *raft.AppendEntriesResponse) error {
 	if a.Error != "" {

@@ -59,7 +59,7 @@ func (c *appendChunk) UnmarshalFrame(data mem.BufferSlice) error {
 	return nil
 }
 
-// window returns references to size bytes of data from an offset on.
+// window returns data[from:from+size] as buffer references, without copying.
 func window(data mem.BufferSlice, from, size int) mem.BufferSlice {
 	part := make(mem.BufferSlice, 0, len(data))
 	for _, b := range data {
@@ -171,7 +171,7 @@ func (f fieldReader) tag() (protowire.Number, protowire.Type, error) {
 	return number, kind, nil
 }
 
-// length reads a length and refuses one beyond limit.
+// length reads a length prefix and returns an error if it exceeds limit.
 func (f fieldReader) length(limit int) (int, error) {
 	v, err := f.varint()
 	if err != nil {

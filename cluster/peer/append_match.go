@@ -6,12 +6,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// checkTerm refuses to send entries once this node has left the request's term.
+// checkTerm returns an error if r has entries and this node is no longer in r's term.
 //
-// Raft's replication goroutines outlive the term and read the log without a lock, so the next leader may
-// have rewritten it between two reads. A follower still in the old term would then append entries of one
-// history to another. Raft raises its term before it changes the log, so an unchanged term after the
-// reads proves that they were consistent.
+// Raft's replication goroutines outlive the term and read the log without a lock, so a new leader may overwrite entries
+// between two reads. A follower still in the old term would then store a mix of two leaders' logs. Raft raises its term
+// before it changes the log, so an unchanged term after the reads proves that they were consistent.
 func (t *Transport) checkTerm(r *raft.AppendEntriesRequest) error {
 	if local := t.raft.Load(); local != nil && len(r.Entries) > 0 && local.CurrentTerm() > r.Term {
 		return fmt.Errorf("group %d: not sending entries because term %d has ended: %w", t.group, r.Term, raft.ErrLeadershipLost)
@@ -19,19 +18,18 @@ func (t *Transport) checkTerm(r *raft.AppendEntriesRequest) error {
 	return nil
 }
 
-// commitCompared limits a request's commit index to the request's last entry (Raft paper, figure 2). hashicorp/raft
-// limits it only to the end of the follower's log, because its leaders never send a request that ends before an earlier
-// leader's entries. This transport does: the probe for a returning peer has no entries.
+// commitCompared caps a request's commit index at the request's last entry (Raft paper, figure 2). hashicorp/raft caps it
+// only at the end of the follower's log, which could commit an earlier leader's stale entries beyond the request. Its own
+// requests never end before such entries, but this transport's empty probe to a returning peer can.
 func commitCompared(r *raft.AppendEntriesRequest) {
 	r.LeaderCommitIndex = min(r.LeaderCommitIndex, r.PrevLogEntry+uint64(len(r.Entries)))
 }
 
-// skipApplied removes the entries that this replica has applied from a request, and disables the check of the previous
-// entry. This is safe because every leader that it still accepts has the same committed entries (Raft paper, section
-// 5.4).
+// skipApplied strips already applied entries from a request and disables the consistency check of the previous entry. This is
+// safe because every leader that this replica still accepts has the same committed entries (Raft paper, section 5.4).
 //
-// A snapshot may have removed those entries from the log. Raft would then reject the request, and the leader would back
-// up until it sent a snapshot too old to install, and start over.
+// A snapshot may have removed those entries from the log. Without skipApplied, Raft would reject the request, and the leader
+// would retry ever earlier entries, send a snapshot too old to install, and start over.
 func (t *Transport) skipApplied(r *raft.AppendEntriesRequest) {
 	follower := t.raft.Load()
 	if follower == nil {

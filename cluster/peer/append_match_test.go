@@ -56,7 +56,7 @@ func (l led) wantApplied(terms ...byte) {
 	}
 }
 
-// The leader's commit index does not apply to entries that were not matched against its log (Raft paper, figure 2).
+// A follower must commit only entries that it has matched against the leader's log (Raft paper, figure 2).
 func TestEntriesOfAnEarlierLeaderAreNotCommittedByAProbe(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := startLed(t)

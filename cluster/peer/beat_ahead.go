@@ -7,19 +7,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// beatAhead saves an idle leader most of its wake-ups.
+// beatAhead eliminates most timer wake-ups on an idle leader.
 //
-// After each heartbeat, hashicorp/raft sleeps for a random 100 to 200 ms, separately for every follower of every
-// group. Each of those timers wakes the process, only to queue a heartbeat for the link's next departure.
-// VerifyLeader makes Raft skip the sleep, so the next heartbeats are queued while the process is still awake.
-// They depart at the same time either way. If a request is skipped, Raft's timers apply.
+// After each heartbeat, hashicorp/raft sleeps for a random 100 to 200 ms, separately for every follower of every group. Each
+// of those timers wakes the process, only to queue a heartbeat for the link's next batch. VerifyLeader makes Raft skip the
+// sleep, so the next heartbeats are queued while the process is still awake. The batch is sent at the same time either way.
+// If the VerifyLeader call is skipped, Raft's timers still fire.
 type beatAhead struct {
 	mu   sync.Mutex
 	last time.Time // when the heartbeat that caused the latest request was sent
 }
 
-// request asks Raft for the next heartbeats to all followers, once per departure. sent is the departure of a
-// heartbeat that was just acknowledged. It does not wait for Raft's main loop, which receives from consumer.
+// request makes Raft queue the next heartbeats to all followers, at most once per batch. sent is the send time of the
+// heartbeat just acknowledged. request never blocks on Raft's main loop, which reads the consumer channel.
 func (b *beatAhead) request(r *raft.Raft, consumer chan<- raft.RPC, sent time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -29,9 +29,9 @@ func (b *beatAhead) request(r *raft.Raft, consumer chan<- raft.RPC, sent time.Ti
 	}
 }
 
-// mainLoopIdle reports whether Raft's main loop is waiting for work, by offering it a request of term 0, which it
-// ignores. An idle loop has no VerifyLeader calls queued. Without this check they would pile up behind a stalled
-// disk, and then block the heartbeats.
+// mainLoopIdle reports whether Raft's main loop is idle, by trying a non-blocking send of a term-0 request that Raft ignores.
+// An idle loop has no VerifyLeader calls queued. Without this check, those calls would pile up during a disk stall and
+// eventually block the heartbeats.
 func mainLoopIdle(consumer chan<- raft.RPC) bool {
 	select {
 	case consumer <- raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: header("")}, RespChan: make(chan raft.RPCResponse, 1)}:

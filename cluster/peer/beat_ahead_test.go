@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/cluster/tick"
 )
 
-// queuedBeats counts the heartbeats from m to a peer that wait for the next departure.
+// queuedBeats counts the heartbeats from m to a peer that are waiting for the next batch.
 func queuedBeats(t *testing.T, m *member, to string) int {
 	t.Helper()
 	synctest.Wait()
@@ -43,7 +43,7 @@ func TestBlockedLeaderKeepsSendingHeartbeats(t *testing.T) {
 		leader := awaitLeader(t, members)
 		time.Sleep(5 * time.Second)
 		defer blockMainLoop(leader)()
-		time.Sleep(2 * time.Minute) // more departures than Raft queues VerifyLeader calls
+		time.Sleep(2 * time.Minute) // enough heartbeat batches to overflow Raft's VerifyLeader queue
 		for _, follower := range without(members, leader) {
 			if silence := time.Since(follower.raft.LastContact()); silence > beatInterval {
 				t.Errorf("%s has had no heartbeat for %v", follower.id, silence)

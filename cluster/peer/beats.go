@@ -15,7 +15,7 @@ var (
 	errStaleTerm    = errors.New("the peer is in a newer term")
 )
 
-// isHeartbeat uses the same test as hashicorp/raft. A heartbeat needs no disk access.
+// isHeartbeat reports whether r is a heartbeat, as hashicorp/raft defines it. A heartbeat needs no disk access.
 func isHeartbeat(r *raft.AppendEntriesRequest) bool {
 	return r.Term != 0 && r.PrevLogEntry == 0 && r.PrevLogTerm == 0 && len(r.Entries) == 0 && r.LeaderCommitIndex == 0
 }
@@ -59,19 +59,19 @@ func (t *Transport) beat(id raft.ServerID, r *raft.AppendEntriesRequest, resp *r
 	case <-timeout.C:
 		return fmt.Errorf("%w: heartbeat for group %d to node %s", errNoResponse, t.group, id)
 	case <-t.ctx.Done():
-		c.link.withdraw(b) // it would delay the election of the next leader
+		c.link.withdraw(b) // sending this heartbeat would delay the next election
 		return ErrTransportClosed
 	}
 }
 
-// serveBeat responds to a heartbeat without waiting for Raft, because the link carries the heartbeats
-// of all groups and this group's main loop may be blocked on its disk.
+// serveBeat responds to a heartbeat without waiting for Raft, because the link carries the heartbeats of all groups and this
+// group's main loop may be blocked on its disk.
 //
-// It does not use hashicorp/raft's heartbeat handler. That handler changes the term and the state
-// concurrently with the main loop, which may then store a proposal under another leader's term.
-// Checking the term first would not help: the main loop can start an election right after the check.
-// So only the main loop processes heartbeats, and the transport acknowledges those that can change
-// nothing: heartbeats of the current term at a follower. The leader repeats any other.
+// It does not use hashicorp/raft's heartbeat handler. That handler changes the term and the state concurrently with the main
+// loop, which may then store a proposal under another leader's term. Checking the term first would not help: the main loop
+// can start an election right after the check. So only the main loop processes heartbeats. The transport acknowledges a
+// heartbeat only if this node is already a follower in the heartbeat's term, when it cannot change any state. The leader
+// resends unacknowledged heartbeats.
 func (t *Transport) serveBeat(leader string, b *pb.RaftBeat) *pb.RaftBeatAnswer {
 	r := t.raft.Load()
 	if r == nil || t.checkRecoveryEpoch(b.Term) != nil {

@@ -109,7 +109,7 @@ func TestBlockedGroupDelaysNoHeartbeats(t *testing.T) {
 	})
 }
 
-// The leader's lease counts on an acknowledged heartbeat even if Raft has not seen it yet.
+// An acknowledged heartbeat extends the leader's lease even if the follower's Raft has not processed it yet.
 func TestNoVoteWithinTheLeaseOfAnAcknowledgedHeartbeat(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()

@@ -20,7 +20,7 @@ type bufferPool struct {
 // buffers is shared by all connections. The garbage collector empties it when the node is idle.
 var buffers = new(bufferPool)
 
-// Buffers returns the pool for the buffers of a Framed message. The content of a buffer from it is undefined.
+// Buffers returns the buffer pool for Framed messages. Buffers from the pool are not zeroed.
 func Buffers() mem.BufferPool { return buffers }
 
 // Get returns a buffer of the given length.

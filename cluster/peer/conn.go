@@ -30,12 +30,12 @@ type conn struct {
 	id     string
 	grpc   *grpc.ClientConn
 	link   *link
-	cancel context.CancelFunc // ends hold and route; nil before Run
+	cancel context.CancelFunc // stops the hold and route goroutines; nil before Run
 
-	epoch   atomic.Uint64 // epoch of the process that the latest link led to
+	epoch   atomic.Uint64 // the peer's process epoch on the latest link
 	trusted atomic.Bool   // the link has been up since the peer was last reported as a suspect
 
-	reporting sync.Mutex         // orders the reports that the link is up and that the peer is dead
+	reporting sync.Mutex         // serializes link-up and peer-dead notifications
 	wasUp     bool               // the link has been up since the peer was last reported dead
 	unwatch   context.CancelFunc // ends the watchProcess of the latest link
 
@@ -121,8 +121,8 @@ func (c *conn) switchPath(relayID string) {
 	c.redial()
 }
 
-// redial ends the pause after a failed dial. In any other state there is no pause, and gRPC may still be
-// filling a map that ResetConnectBackoff reads without a lock, which would crash the process.
+// redial cancels the backoff after a failed dial. It does nothing in other connection states, where gRPC may still be writing
+// to a map that ResetConnectBackoff reads without a lock. That race would crash the process.
 func (c *conn) redial() {
 	if c.grpc.GetState() == connectivity.TransientFailure {
 		c.grpc.ResetConnectBackoff()
@@ -149,8 +149,8 @@ func (c *conn) unary(ctx context.Context, method string, req, reply any, cc *grp
 	return err
 }
 
-// stream intercepts new streams. It does not log refusals: the caller sees them, and the link, which is refused too,
-// logs them.
+// stream is the interceptor for new streams. It returns refusals to the caller without logging them, because the link to the
+// peer gets the same refusal and logs it.
 func (c *conn) stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string,
 	open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	return open(c.outgoing(ctx), desc, cc, method, opts...)
@@ -199,7 +199,7 @@ func (c *conn) linkOnce(running context.Context) (stood time.Duration, err error
 			c.reporting.Unlock()
 		}
 		if epoch, _ := strconv.ParseUint(strings.Join(stream.Trailer().Get(keyEpoch), ""), 10, 64); Refused(err) && epoch < c.conns.knownProcess(c.id).epoch {
-			c.breakConn() // a fenced process: the newer one has another address
+			c.breakConn() // the peer process is fenced, and its successor has another address
 		}
 		return 0, err
 	}
@@ -208,7 +208,7 @@ func (c *conn) linkOnce(running context.Context) (stood time.Duration, err error
 		return 0, fmt.Errorf("epoch of node %s: %w", c.id, err)
 	}
 	if newest := c.conns.knownProcess(c.id).epoch; epoch < newest {
-		c.breakConn() // an older version does not refuse such a link itself
+		c.breakConn() // a stale process that runs an older version does not refuse the link itself
 		return 0, refusal("stale process of node %s at this address: it has epoch %d, but the current epoch is %d", c.id, epoch, newest)
 	}
 	began := time.Now()
@@ -220,7 +220,7 @@ func (c *conn) linkOnce(running context.Context) (stood time.Duration, err error
 	return time.Since(began), err
 }
 
-// linkUp reports a new link to the process with that epoch, and starts to watch that process.
+// linkUp notifies watchers of a new link to the peer process with the given epoch, and starts watching for its exit.
 func (c *conn) linkUp(ctx context.Context, epoch uint64) {
 	c.reporting.Lock()
 	defer c.reporting.Unlock()

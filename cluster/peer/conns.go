@@ -38,10 +38,10 @@ type ConnsConfig struct {
 	TLS func(serverID string) *tls.Config
 	// Dial opens a stream connection; default TCP.
 	Dial func(ctx context.Context, hostPort string) (net.Conn, error)
-	// Responds, if set, reports whether a peer answers over another channel, such as gossip. A peer that
-	// does is not reported dead. It should return within 700 ms, or it delays that report.
+	// Responds, if set, reports whether a peer responds over another channel, such as gossip. A responding peer is not
+	// reported dead. Responds should return within 700 ms, or it delays failure detection.
 	Responds func(ctx context.Context, serverID string) bool
-	// Clock, if set, is reported in responses to heartbeats, and receives the readings of the peers.
+	// Clock, if set, supplies the time for heartbeat responses, and receives the peers' clock readings.
 	Clock  *clustertime.Clock
 	Logger *slog.Logger // default slog.Default()
 }
@@ -267,7 +267,7 @@ func (cs *Conns) WatchDead(f func(serverID string)) {
 	cs.watchers.dead = append(cs.watchers.dead, f)
 }
 
-// watchSuspect calls f as soon as a peer refuses connections, which proves nothing. f must not block.
+// watchSuspect calls f as soon as a peer refuses connections, although the peer may still be alive. f must not block.
 func (cs *Conns) watchSuspect(f func(serverID string)) {
 	cs.watchers.Lock()
 	defer cs.watchers.Unlock()

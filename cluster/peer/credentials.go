@@ -104,8 +104,8 @@ func (c *serverCredentials) Clone() credentials.TransportCredentials {
 	return &clone
 }
 
-// interrupted reports whether a handshake failed because its connection ended or stalled, as happens to
-// abandoned probes and dying peers. That says nothing about certificates.
+// interrupted reports whether a handshake failed because the connection closed or timed out, as happens when a probe is
+// abandoned or a peer exits. Such a failure does not indicate a certificate problem.
 func interrupted(err error) bool {
 	for _, cause := range []error{io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, net.ErrClosed, os.ErrDeadlineExceeded, syscall.ECONNRESET, syscall.EPIPE} {
 		if errors.Is(err, cause) {

@@ -29,12 +29,12 @@ import (
 
 const (
 	deathWait      = 700 * time.Millisecond
-	sentinelSlack  = 500 * time.Millisecond // how much later than the link's failure a closed sentinel still counts
-	sentinelPause  = time.Second            // before a sentinel is opened again
+	sentinelSlack  = 500 * time.Millisecond // a sentinel that closes this soon after the link fails still indicates an exit
+	sentinelPause  = time.Second            // delay before reopening a sentinel
 	witnessTimeout = time.Second
 )
 
-// suspect reports a refusing peer, once for each time that its link was up.
+// suspect notifies watchers that the peer refuses connections, at most once per link failure.
 func (c *conn) suspect() {
 	if c.trusted.CompareAndSwap(true, false) {
 		c.conns.notifySuspect(c.id)
@@ -49,8 +49,8 @@ func (c *conn) died() {
 	}
 }
 
-// watchProcess holds the sentinel of a direct link, and reports the peer's death. ctx ends when the next
-// link comes up.
+// watchProcess keeps a sentinel connection open alongside a direct link, and reports the peer's death. ctx is canceled when
+// the next link comes up.
 func (c *conn) watchProcess(ctx context.Context) {
 	for ctx.Err() == nil && c.link.isUp() {
 		if c.sentinelClosed(ctx) && c.confirmDeath(ctx) {
@@ -65,7 +65,7 @@ func (c *conn) watchProcess(ctx context.Context) {
 	}
 }
 
-// sentinelClosed opens a sentinel and waits for its end. It reports whether that end suggests an exit.
+// sentinelClosed opens a sentinel, waits until it closes, and reports whether the close suggests that the peer exited.
 func (c *conn) sentinelClosed(ctx context.Context) bool {
 	sentinel, err := c.connect(ctx, direct)
 	if err != nil {

@@ -47,8 +47,8 @@ func (ps *pipelines) list() []*pipeline {
 	return ps.open
 }
 
-// SendEarly sends entries that this node is about to store to the followers that have acknowledged all earlier
-// ones. It does nothing unless this node is the leader. It must be called from Raft's main loop, where the term
+// SendEarly replicates entries just before the leader stores them. It sends only to followers that have acknowledged all
+// earlier entries, and does nothing unless this node is the leader. It must be called from Raft's main loop, where the term
 // cannot change, and it does not wait for the network.
 func (t *Transport) SendEarly(entries []*raft.Log) {
 	r := t.raft.Load()
@@ -63,8 +63,8 @@ func (t *Transport) SendEarly(entries []*raft.Log) {
 		sent = p.sendEarly(term, r.CommitIndex(), entries) || sent
 	}
 	if sent {
-		// gRPC's writer goroutines must reach their sockets before the sync occupies this thread. Each of them
-		// yields once before it flushes a small message.
+		// Yield so that gRPC's writer goroutines can write to their sockets before the disk sync blocks this thread. Each
+		// writer also yields once before it flushes a small message.
 		runtime.Gosched()
 		runtime.Gosched()
 	}
@@ -82,8 +82,8 @@ func maySendEarly(entries []*raft.Log) bool {
 	return len(entries) > 0
 }
 
-// sendEarly reports whether it sent entries. A busy pipeline is skipped: its follower is already syncing while
-// the leader does.
+// sendEarly sends entries to the follower and reports whether it did. It skips a busy pipeline, because that follower's disk
+// sync already overlaps with the leader's.
 func (p *pipeline) sendEarly(term, commitIndex uint64, entries []*raft.Log) bool {
 	if !p.sending.TryLock() {
 		return false
@@ -105,8 +105,8 @@ func (p *pipeline) sendEarly(term, commitIndex uint64, entries []*raft.Log) bool
 	return true
 }
 
-// claimEarly makes an early send the first part of f, and reports whether it carried exactly f's entries.
-// If not, f's request is still sent in full, and the follower ignores the entries that it already has.
+// claimEarly attaches a pending early send to f as its first part, and reports whether the early send had exactly f's
+// entries. If not, f's request is still sent in full, and the follower ignores the entries that it already has.
 func (p *pipeline) claimEarly(f *appendFuture) (complete bool, err error) {
 	part, r := p.early, f.request
 	if part == nil {

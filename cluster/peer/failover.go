@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	positionTimeout = 150 * time.Millisecond // for the other voters to report their log positions
-	electionStagger = 300 * time.Millisecond // before the next voter starts an election
+	positionTimeout = 150 * time.Millisecond // time allowed for the other voters to report their log positions
+	electionStagger = 300 * time.Millisecond // delay before the next voter in line starts an election
 )
 
 // position is the term and index of a replica's last entry.
@@ -34,8 +34,8 @@ func positionOf(r *raft.Raft) position {
 	return position{term: term, index: r.LastIndex()}
 }
 
-// follows makes sure that this node has links to the leader, to detect its exit, and to the other voters, which
-// it queries during a failover.
+// follows opens the links that a follower needs: a link to the leader, to detect its exit, and links to the other voters, to
+// query them during a failover.
 func (t *Transport) follows(leader string) {
 	if last := t.followed.Load(); last != nil && *last == leader {
 		return

@@ -14,16 +14,16 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// Two processes that run on copies of one data directory share a ServerID, so they could vote twice in
-// one term. Each node accepts one of them: the one with the higher epoch or, for equal epochs, the one
-// that is already connected. The other process is fenced in both directions. Its connections are closed
-// and its calls refused. Calls to the ServerID name the accepted process, so the other one refuses to
-// answer them. Either way it learns that it must stop.
+// Two processes that run on copies of one data directory share a ServerID, so they could vote twice in one term. Each node
+// therefore accepts only the process with the higher epoch or, for equal epochs, the process already connected. The other
+// process is fenced in both directions. Its connections are closed and its outgoing calls are refused. Incoming calls
+// identify the accepted process, so the fenced process refuses them. In both cases, the fenced process learns that it must
+// stop.
 
 // ErrFenced is returned by AwaitFenced.
 var ErrFenced = errors.New("another process is running as this node")
 
-// The metadata that names the process a call is meant for.
+// Metadata keys that identify a call's intended recipient process.
 const (
 	keyToEpoch   = "warren-to-epoch"
 	keyToProcess = "warren-to-process"
@@ -36,7 +36,7 @@ type fence struct {
 	cause error // set before done is closed
 }
 
-// Fence records that another process is running as this node; reason says how that is known.
+// Fence records that another process is running as this node. The reason describes the evidence.
 func (cs *Conns) Fence(reason string) {
 	cs.fence.once.Do(func() {
 		cs.fence.cause = fmt.Errorf("%w: %s", ErrFenced, reason)
@@ -54,7 +54,7 @@ func (cs *Conns) AwaitFenced(ctx context.Context) error {
 	}
 }
 
-// fencing is a refusal that tells the caller to stop.
+// fencing returns a refusal error that instructs the calling process to stop.
 func fencing(format string, args ...any) error {
 	s := status.Newf(codes.PermissionDenied, format, args...)
 	detailed, err := s.WithDetails(&pb.ProcessFenced{})
@@ -117,7 +117,7 @@ func (a *admission) checkCallee(c claim) error {
 	return refusal("%s", reason)
 }
 
-// dropOlder breaks the connection to a peer if it leads to a process before epoch.
+// dropOlder closes the connection to a peer if the connected process is older than the given epoch.
 func (cs *Conns) dropOlder(serverID string, epoch uint64) {
 	cs.mu.Lock()
 	c := cs.peers[serverID]

@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// rule is what a firewall or proxy does with the connections that one host opens to another.
+// rule describes how a firewall or proxy treats connections from one host to another.
 type rule int
 
 const (
@@ -71,7 +71,7 @@ func (f *firewall) rule(path [2]string) rule {
 	return f.rules[path]
 }
 
-// set applies r to the connections that from opens to another node.
+// set applies r to connections opened by the first member to the second.
 func (f *firewall) set(r rule, from, to *member) {
 	path := [2]string{security.NodeName(from.id), security.NodeName(to.id)}
 	f.mu.Lock()
@@ -117,7 +117,7 @@ func (c *filteredConn) Read(p []byte) (int, error) {
 		if r == allow || r == proxyDown {
 			return n, err
 		}
-		if err != nil { // the end of the connection does not pass the firewall either
+		if err != nil { // the firewall also blocks the close of the connection
 			<-c.closed
 			return 0, err
 		}

@@ -148,7 +148,7 @@ func startMember(t testing.TB, n *node, group uint64, voters []string, store *ra
 	cfg := raft.DefaultConfig()
 	cfg.LocalID = raft.ServerID(n.id)
 	cfg.CommitTimeout = time.Second
-	cfg.LeaderLeaseTimeout = cfg.HeartbeatTimeout // as in the product's groups
+	cfg.LeaderLeaseTimeout = cfg.HeartbeatTimeout // as in production
 	cfg.BatchApplyCh = true
 	cfg.NoLegacyTelemetry = true
 	cfg.Logger = RaftLogger(slog.New(slog.NewTextHandler(n.log, &slog.HandlerOptions{Level: slog.LevelDebug})))

@@ -10,7 +10,7 @@ import (
 // Identity identifies this node to its peers.
 type Identity struct {
 	ServerID  string        // name@incarnation
-	Epoch     uint64        // starts of this process on this data directory
+	Epoch     uint64        // number of times the node has started on this data directory
 	Process   uint64        // random, to distinguish processes that run on copies of one data directory
 	ClusterID func() string // "" until this node belongs to a cluster
 }
@@ -29,7 +29,7 @@ func CallerOf(ctx context.Context) (Caller, bool) {
 	return c, ok
 }
 
-// The metadata of every call.
+// Metadata keys sent with every call.
 const (
 	keyCluster = "warren-cluster"
 	keyNode    = "warren-node"
@@ -46,7 +46,7 @@ type claim struct {
 	process string
 	to      string // ServerID of the intended recipient
 
-	// The recipient's process that the caller has accepted; zero if the caller knows none.
+	// The process that the caller expects to reach, or zero values if the caller does not know it.
 	toEpoch   uint64
 	toProcess string
 }

@@ -147,7 +147,7 @@ func (t *Transport) acknowledged(term uint64, peer raft.ServerID, sent time.Time
 // Progress is a follower's last reported log position.
 type Progress struct {
 	LastIndex uint64
-	At        time.Time // send time of the request that it responded to
+	At        time.Time // send time of the request that the follower responded to
 }
 
 type progress struct {

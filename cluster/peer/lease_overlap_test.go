@@ -48,7 +48,7 @@ func TestLeasesDoNotOverlapWhenConnectionsAreRefused(t *testing.T) {
 	}
 }
 
-// The third leader must still wait for the first leader's lease if the second leader was waiting for it.
+// If leader 2 transfers leadership while waiting for leader 1's lease to expire, leader 3 must also wait.
 func TestLeasesDoNotOverlapWhenAForcedElectionIsFollowedByATransfer(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFirewall()

@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// A lease starts from the latest acknowledgements of a majority. Acknowledgements in quick succession do not each
-// recompute it.
+// A lease is computed from the latest acknowledgements of a majority. It is not recomputed for every acknowledgement in a
+// burst.
 func TestLease(t *testing.T) {
 	const length = time.Second
-	voters := []string{"a", "b", "c", "d", "e"} // a leads: two others are needed
+	voters := []string{"a", "b", "c", "d", "e"} // a is the leader and needs 2 acknowledgements
 	began := time.Now()
 	var l lease
 	for i, c := range []struct {
 		peer   string
-		sent   time.Duration // relative to began
+		sent   time.Duration // relative to the start of the test
 		extend bool
 		until  time.Duration // expected end of the lease; 0 for none
 	}{

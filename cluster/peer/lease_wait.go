@@ -13,7 +13,7 @@ import "time"
 //
 // An ordinary election needs no wait, because voteDelay holds back its votes.
 
-// leaseWait is the part of a lease that implements this rule. It is guarded by lease.mu.
+// leaseWait holds the state that delays a new lease after a forced election. It is guarded by lease.mu.
 type leaseWait struct {
 	forced   uint64    // the latest term in which this node ran a forced election
 	released uint64    // the latest term whose previous leader reported that no older lease is valid
@@ -32,22 +32,22 @@ func (l *lease) noteForced(term uint64) {
 	l.wait.forced = max(l.wait.forced, term)
 }
 
-// noteReleased records that no lease of a term before term is valid.
+// noteReleased records that all leases from terms before the given term have ended.
 func (l *lease) noteReleased(term uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.wait.released = max(l.wait.released, term)
 }
 
-// releases reports whether this node, whose Raft has reached term, can vouch that no older lease is valid.
+// releases reports whether this node can guarantee that all older leases have ended. Raft must have reached term.
 func (l *lease) releases(term uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.acked != nil && l.term+1 == term && !l.waiting()
 }
 
-// delayVotes holds back ordinary votes for one lease length. A forced election makes Raft forget the
-// leader that it has just acknowledged, even if the candidate then loses.
+// delayVotes delays votes in ordinary elections for one lease length. This protects the current leader's lease, because a
+// forced election makes Raft forget that leader even if the candidate loses.
 func (t *Transport) delayVotes() {
 	t.voteDelay.extendIf(t.all.cfg.Lease, func() bool { return true })
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// largestEntry is the largest body (wire.BodySizeMax) with the largest properties, before and after dead-lettering (two
-// frames of 64 MiB), and 64 MiB for the rest of its batch.
+// largestEntry is the size of the largest possible entry: the largest body (wire.BodySizeMax), two 64 MiB property frames
+// (before and after dead-lettering), and 64 MiB for the rest of the batch.
 const largestEntry = 512<<20 + 3*64<<20
 
 func TestLimitsAdmitTheLargestMessage(t *testing.T) {

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// beatInterval is the time between heartbeat messages. The heartbeats of all groups are sent together, and to all
-	// peers at the same instant, because wakeups dominate the CPU cost of an idle node. Raft issues the next heartbeat
-	// at most 200 ms after a response (see beatAhead), so it makes the next message and leases are renewed in time.
+	// beatInterval is the time between heartbeat batches. The heartbeats of all groups are sent together, and to all peers at
+	// the same instant, because wakeups dominate the CPU cost of an idle node. Raft queues the next heartbeat within 200 ms
+	// of a response (see beatAhead), in time for the next batch, so leases do not lapse.
 	beatInterval       = 400 * time.Millisecond
 	pingInterval       = time.Second     // keepalive interval of an idle link
 	linkTimeout        = 3 * time.Second // a link counts as broken after this long without a response
@@ -34,7 +34,7 @@ var (
 
 // link batches the heartbeats of all groups to one peer.
 type link struct {
-	wake    chan struct{} // signals the first waiting beat
+	wake    chan struct{} // signaled when the first heartbeat of a batch is queued
 	trouble chan struct{} // signals the router that the link is down or slow
 
 	observeClock func(r clustertime.Reading, sent time.Time) // may be nil
@@ -49,7 +49,7 @@ type link struct {
 	number   uint64
 	inFlight []beatBatch // sent and awaiting a response, in order
 	slow     *time.Timer // fires when the oldest batch in flight is overdue
-	failing  time.Time   // since when the link is down or slow; zero while it is healthy
+	failing  time.Time   // when the link went down or became slow; zero while it is healthy
 }
 
 // beat is a heartbeat of one group.
@@ -77,7 +77,7 @@ func newLink() *link {
 	return l
 }
 
-// checkHealth updates failing, and signals the router or sets the timer. l.mu is held.
+// checkHealth updates l.failing, and either signals the router or arms the l.slow timer. The caller holds l.mu.
 func (l *link) checkHealth() {
 	l.slow.Stop()
 	left := slowTimeout
@@ -217,12 +217,12 @@ func (l *link) run(ctx context.Context, cancel context.CancelFunc, stream linkSt
 	return err
 }
 
-// send is the sending half of run. It returns nil if the stream has ended, in which case receive has the reason.
+// send is the sending half of l.run. It returns nil if the stream has ended, because l.receive returns that error.
 func (l *link) send(ctx context.Context, stream linkStream, ended <-chan struct{}, breakConn func()) error {
 	ping := time.NewTimer(pingInterval)
 	defer ping.Stop()
 	if l.observeClock != nil {
-		ping.Reset(0) // a starting node waits for the clocks of its peers
+		ping.Reset(0) // ping immediately, because a starting node waits for its peers' clock readings
 	}
 	departure := time.NewTimer(beatInterval)
 	departure.Stop()

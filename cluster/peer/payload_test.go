@@ -30,7 +30,7 @@ func payloadMessages(size int) []proto.Message {
 	}
 }
 
-// Nodes of the first release use the generated code on both sides.
+// The encodings must match, because nodes running the first release encode and decode with the generated code.
 func TestPayloadEncodingMatchesGeneratedCode(t *testing.T) {
 	for _, size := range []int{0, 100, inlineBytes + 3, 100_000} {
 		for _, want := range payloadMessages(size) {

@@ -27,13 +27,13 @@ type pipeline struct {
 	early    *appendPart    // sent by SendEarly, and not yet requested by Raft
 }
 
-// streamPosition is where a pipeline's latest request ended.
+// streamPosition is the log position at the end of a pipeline's latest request.
 type streamPosition struct {
 	leaderTerm  uint64
-	index, term uint64 // position of its last entry, or of the entry before it if it had none
+	index, term uint64 // the request's last entry, or its previous entry if the request was empty
 }
 
-// appendPart is one request on the wire; the last part of a future completes it.
+// appendPart is one request on the wire. An appendFuture completes when its last part gets a response.
 type appendPart struct {
 	future  *appendFuture
 	request *raft.AppendEntriesRequest
@@ -57,8 +57,8 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress
 	}
 	p := &pipeline{
 		t: t, id: id, stream: stream, cancel: cancel, closed: stream.Context(),
-		// Two requests are in flight outside the channel: one whose response receive is waiting for, and one that was
-		// sent before its sender blocks.
+		// Subtract the 2 in-flight requests that are not in the channel: the request that p.receive is waiting on, and the
+		// request that a blocked sender has already transmitted.
 		sent:  make(chan *appendPart, max(t.all.cfg.InFlight-2, 0)),
 		ready: make(chan raft.AppendFuture, t.all.cfg.InFlight),
 	}
@@ -67,12 +67,11 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress
 	return p, nil
 }
 
-// AppendEntries sends a request, followed by any entries that Raft left out. It blocks while too many requests
-// are in flight.
+// AppendEntries sends a request, followed by any entries that Raft left out. It blocks while too many requests are in flight.
 //
-// Raft sends one request for each notification of new entries, and all entries that arrive while it is busy
-// here share one notification. Entries that do not fit in that request would wait for the next proposal or
-// CommitTimeout, and so would their confirms.
+// Raft sends one request per notification of new entries, and notifications are coalesced while this call blocks. Without the
+// extra requests, entries that do not fit in Raft's request would wait for the next proposal or CommitTimeout, which would
+// delay their publisher confirms.
 func (p *pipeline) AppendEntries(r *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	if err := p.t.checkLeading(r.Term); err != nil {
 		return nil, err
@@ -145,7 +144,7 @@ func (p *pipeline) send(r *raft.AppendEntriesRequest, resp *raft.AppendEntriesRe
 	return f, nil
 }
 
-// transmit writes one request to the stream. The caller holds sending.
+// transmit writes one request to the stream. The caller holds p.sending.
 func (p *pipeline) transmit(r *raft.AppendEntriesRequest) error {
 	p.unanswered.Add(1)
 	if err := p.t.sendAppend(p.stream, r); err != nil {
@@ -158,7 +157,7 @@ func (p *pipeline) transmit(r *raft.AppendEntriesRequest) error {
 	return nil
 }
 
-// awaitResponse passes a transmitted request to receive. It blocks while too many are in flight.
+// awaitResponse queues a sent request for the receive goroutine. It blocks while too many requests are in flight.
 func (p *pipeline) awaitResponse(part *appendPart) error {
 	select {
 	case p.sent <- part:
@@ -190,7 +189,7 @@ func (p *pipeline) receive() {
 		if err == nil && part.future.response.Success && !part.last {
 			continue
 		}
-		if err != nil { // Raft checks only the response, which may be that of an earlier part
+		if err != nil { // Raft ignores the error and checks only the response, which may be from an earlier part
 			part.future.response.Success = false
 		}
 		part.future.complete(err)
@@ -205,7 +204,7 @@ func (p *pipeline) receive() {
 	}
 }
 
-// Consumer gives the completed requests in order.
+// Consumer returns a channel that delivers completed requests in order.
 func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.ready }
 
 // Close ends the stream.

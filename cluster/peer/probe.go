@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	// headStart is how long a survey waits for a preferred path: before it tries relays, and again after
-	// one of them has connected.
+	// headStart is how long a survey waits for a preferred path. It applies twice: before relays are probed, and again after
+	// the first relay has connected.
 	headStart = 250 * time.Millisecond
-	maxRelays = 3 // tried in one survey
+	maxRelays = 3 // maximum number of relays probed in one survey
 )
 
 // direct is the relay ID of the path without a relay.
@@ -122,13 +122,13 @@ func (s survey) refused(agrees func(error) bool) bool {
 
 func refusedAtRelay(err error) bool { return errors.Is(err, errRefusedAtRelay) }
 
-// refusedOrUnknown also accepts a member whose version cannot act as a witness.
+// refusedOrUnknown reports whether the target refused the relay, or the relay's version is too old to check.
 func refusedOrUnknown(err error) bool {
 	return refusedAtRelay(err) || status.Code(err) == codes.Unimplemented
 }
 
-// survey probes the direct path, and the relays if that fails or is slow. It calls progress after each
-// probe, and returns when the best path is known or all have failed.
+// survey probes the direct path, and also probes the relays if the direct probe fails or is slow. It calls progress after
+// each probe, and returns when the best path is known or all probes have failed.
 func (c *conn) survey(ctx context.Context, relays []string, progress func(survey)) survey {
 	type outcome struct {
 		relayID string

@@ -10,7 +10,7 @@ import (
 // are higher than those of all earlier epochs, so the term of a request identifies its epoch. Replicas in
 // different epochs do not communicate, because entries in one epoch's log may have been lost in the other.
 
-// recoveryEpochShift gives each recovery epoch more terms than it can have elections.
+// recoveryEpochShift reserves 2^32 terms for each recovery epoch, more than its elections can ever use.
 const recoveryEpochShift = 32
 
 // FirstTerm returns the term that precedes the first election of a recovery epoch.

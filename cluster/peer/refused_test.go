@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 )
 
-// Raft counts the entries of a request as stored if the response says so, whatever the error.
+// If the response reports success, Raft counts all entries of the request as stored, even if there is also an error.
 func TestSplitRequestFailsIfItsSecondPartFails(t *testing.T) {
 	for name, failed := range map[string]raft.RPCResponse{
 		"error":    {Error: errors.New("no")},
@@ -80,8 +80,8 @@ func TestOlderSnapshotIsNotInstalled(t *testing.T) {
 	})
 }
 
-// A follower's own snapshot can finish after it has installed a newer one. Raft then believes that its log ends at the
-// older snapshot.
+// A follower may finish taking a local snapshot after installing a newer snapshot from the leader. Raft then assumes that the
+// log ends at the older snapshot.
 func TestSnapshotThatWasForgottenIsInstalledAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		members := cluster(t, memconn.New())

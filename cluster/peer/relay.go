@@ -21,8 +21,8 @@ const (
 // errRefusedAtRelay is returned when the target refused the relay's connection.
 var errRefusedAtRelay = errors.New("the target node refused the connection from the relay node")
 
-// relay carries connections between other members. It only copies bytes, so TLS and admission stay
-// between the two ends. It always dials the target directly, so a tunnel has one hop.
+// relay forwards connections between other members. It only copies bytes, so TLS and admission checks remain end-to-end. It
+// always dials the target directly, so a tunnel passes through only one relay.
 type relay struct {
 	pb.UnimplementedRelayServer
 	conns *Conns
@@ -82,7 +82,7 @@ func (c *conn) tunnel(ctx context.Context, target string) (net.Conn, error) {
 	go func() {
 		defer cancel()
 		defer far.Close()
-		// The user of near sees a failure as a closed connection.
+		// Ignore the error: the caller's end of the pipe sees a closed connection.
 		_ = copyFromConn(far, func(data []byte) error { return stream.Send(&pb.RelayRequest{Data: data}) })
 	}()
 	return &trackedConn{Conn: near, closed: cancel}, nil

@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	maxSurveyPause = time.Second // between surveys while a link stays down
-	// A relayed connection moves back once the direct path has passed a probe every directProbeInterval
-	// for minStableTime. If the path then fails again soon, the time doubles, up to maxStableTime.
+	maxSurveyPause = time.Second // maximum delay between surveys while a link stays down
+	// While a connection is relayed, the direct path is probed every directProbeInterval, and is used again once probes have
+	// succeeded for minStableTime. That period doubles, up to maxStableTime, if the path soon fails again.
 	directProbeInterval = 2 * time.Second
 	minStableTime       = 10 * time.Second
 	maxStableTime       = 5 * time.Minute
@@ -21,7 +21,7 @@ const (
 type router struct {
 	*conn
 	stableTime  time.Duration // how long the direct path must work before it is used again
-	directSince time.Time     // since when it has passed every probe; zero if the last one failed
+	directSince time.Time     // start of the current streak of successful direct probes; zero after a failure
 	restored    time.Time     // when the connection last returned to the direct path
 }
 
@@ -77,7 +77,7 @@ func (r *router) findPath(ctx context.Context) {
 
 // probeDirect moves a relayed connection back when the direct path is stable.
 func (r *router) probeDirect(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, slowTimeout) // the router must stay free for the link
+	ctx, cancel := context.WithTimeout(ctx, slowTimeout) // keep the probe short, so that the router can react if the link fails
 	defer cancel()
 	switch {
 	case r.probe(ctx, direct) != nil:

@@ -17,15 +17,15 @@ import (
 
 // Limits and timings of all connections between nodes.
 const (
-	// maxMessageBytes admits whatever a log can store: an entry of 1 GiB and the fields around it. That
-	// is a body of 512 MiB, the highest max_message_size, with room for its properties and its batch.
+	// maxMessageBytes fits the largest entry that the log can store (1 GiB) plus framing. That is enough for a 512 MiB body,
+	// the highest max_message_size, along with its properties and the rest of its batch.
 	maxMessageBytes  = 1<<30 + 1<<20
 	maxStreams       = 8192 // per connection; each group uses a few
 	maxHeaderBytes   = 16 << 10
 	handshakeTimeout = 5 * time.Second
 	streamWindow     = 4 << 20 // unread bytes of one stream
 	connWindow       = 16 << 20
-	writeBufferBytes = 256 << 10 // gRPC takes it from a pool while it has something to write
+	writeBufferBytes = 256 << 10 // gRPC borrows the buffer from a pool only while writing
 	keepaliveTime    = 10 * time.Second
 	keepaliveTimeout = 3 * time.Second
 )
@@ -68,7 +68,7 @@ type Server struct {
 	notices   *notices
 }
 
-// NewServer makes a server without services; it listens when it runs.
+// NewServer returns a server with no services registered. Call Run to start serving.
 func NewServer(cfg ServerConfig) (*Server, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err

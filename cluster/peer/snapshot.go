@@ -16,11 +16,11 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// Bodies transfers a snapshot's payload: the entries that hold the unsettled messages of its state. The payload
-// bypasses Raft, which sees only the state.
+// Bodies transfers a snapshot's payload: the log entries that hold the snapshot's unsettled messages. The payload bypasses
+// Raft, which sees only the state machine's snapshot.
 type Bodies interface {
-	// Send calls to, in index order, for the body of each live entry in (have, through]. serverID is the recipient. It
-	// returns the index by which all omitted messages are settled, although they may be live in the snapshot.
+	// Send passes the body of each live entry in (have, through] to the callback, in index order. serverID is the recipient.
+	// Messages settled after the snapshot may be omitted; the result is an index at which all are settled.
 	Send(serverID string, have, through uint64, to func(index, term uint64, payload []byte) error) (settledBy uint64, err error)
 	// Receive starts a transfer from the leader of term, and aborts any earlier transfer.
 	Receive(term uint64) BodySink
@@ -90,8 +90,8 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress,
 	return nil
 }
 
-// reachable waits until the group responds on a peer. If it had to wait, it returns an error, so that Raft picks the
-// newest snapshot again.
+// reachable waits until the peer's replica of the group responds. It returns an error after any wait, so that Raft retries
+// with the newest snapshot.
 func (t *Transport) reachable(id raft.ServerID, term uint64) error {
 	for waited := false; ; waited = true {
 		client, _, err := t.client(id)
@@ -218,8 +218,8 @@ func (s *snapshotSender) state(data io.Reader) error {
 	}
 }
 
-// InstallSnapshot receives a snapshot from a leader. Raft gets it only after all bodies have arrived, so it keeps
-// handling its leader's requests and votes during the transfer.
+// InstallSnapshot receives a snapshot from a leader. The snapshot is passed to Raft only after all bodies have arrived, so
+// Raft keeps handling append and vote requests during the transfer.
 func (ts *Transports) InstallSnapshot(stream pb.Raft_InstallSnapshotServer) error {
 	first, err := stream.Recv()
 	if err != nil {
@@ -266,19 +266,19 @@ func (ts *Transports) InstallSnapshot(stream pb.Raft_InstallSnapshotServer) erro
 	return stream.Send(&pb.RaftSnapshotAnswer{Term: a.Term, Success: a.Success})
 }
 
-// hasSnapshot reports whether this replica already has everything in a snapshot, which must then not be
-// installed. Raft would go back to the snapshot's state and configuration, and either drop the
-// acknowledged entries after it or keep them without their configuration changes.
+// hasSnapshot reports whether this replica already has everything that a snapshot covers. Such a snapshot must not be
+// installed: Raft would roll back to its state and configuration, and would either drop later acknowledged entries or keep
+// them but ignore their configuration changes.
 func (t *Transport) hasSnapshot(r *raft.Raft, head *pb.RaftSnapshotHead) bool {
 	switch {
 	case r.LastIndex() < head.LastLogIndex:
-		return false // also if Raft has replaced this snapshot with an older local one that finished later
+		return false // includes the case where an older local snapshot finished late and displaced this one
 	case r.AppliedIndex() >= head.LastLogIndex:
 		return true
 	case t.bodies.Load() != nil:
-		return false // a queue group has adopted the bodies, and is reopened after the installation
+		return false // a queue group has already ingested the bodies, and is reopened after the installation
 	}
-	var last raft.Log // the log leads to the snapshot if it has its last entry (Raft, figure 13)
+	var last raft.Log // the log covers the snapshot if it contains the snapshot's last entry (Raft paper, figure 13)
 	return t.entries.GetLog(head.LastLogIndex, &last) == nil && last.Term == head.LastLogTerm
 }
 

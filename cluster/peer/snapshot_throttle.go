@@ -13,7 +13,7 @@ type throttle struct {
 	perSecond int64
 
 	mu   sync.Mutex
-	next time.Time // when the next bytes may go
+	next time.Time // earliest time of the next send
 }
 
 // take waits until n more bytes may be sent.

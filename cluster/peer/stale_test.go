@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 )
 
-// Raft's replication goroutines outlive the term. One that reads the log while the next leader rewrites it
-// can combine the previous entry of one history with the entries of another.
+// Raft's replication goroutines outlive the term. If such a goroutine reads the log while a new leader overwrites it, the
+// request can mix entries from the logs of two leaders.
 func TestDeposedLeaderSendsNoEntries(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()
@@ -41,7 +41,7 @@ func TestDeposedLeaderSendsNoEntries(t *testing.T) {
 	})
 }
 
-// Raft would return to the snapshot's configuration, keep the later entries, and skip them as duplicates.
+// Installing the snapshot would roll back the configuration, and Raft would skip the later entries as duplicates.
 func TestSnapshotOfALogPrefixKeepsLaterConfigurations(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := startLed(t)

@@ -15,18 +15,18 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
-// When a node's disk stalls, Raft's main loop blocks in a write while its heartbeats continue. It can
-// neither transfer leadership nor notice a new leader, so the transport does both in its place.
+// When a node's disk stalls, Raft's main loop blocks in a write while heartbeats continue. Raft can then neither transfer
+// leadership nor notice a new leader, so the transport does both on its behalf.
 //
-// Stepping down is final for the term. The transport gives up the lease, sends no more heartbeats or
-// entries, and tells the most up-to-date follower to start an election. If that request is lost or
-// refused, the followers' own timers elect a leader. Raft steps down when its disk responds again.
+// Stepping down is final for the term. The transport revokes the lease, stops sending heartbeats and entries, and asks the
+// most up-to-date follower to start an election. If that request is lost or refused, the followers' timeouts trigger an
+// election. Raft itself steps down once the disk responds again.
 
 const (
-	stepDownInterval = 100 * time.Millisecond // between checks for groups that can be handed over
+	stepDownInterval = 100 * time.Millisecond // how often to look for groups whose leadership can be transferred
 	// followerSilence is how long a follower may be silent and still be expected to vote.
 	followerSilence = 2*beatInterval + 200*time.Millisecond
-	// electionRequests bounds how often followers are told to start an election.
+	// electionRequests is the maximum number of attempts to make a follower start an election.
 	electionRequests = 3
 )
 
@@ -45,8 +45,8 @@ type termLeader struct {
 	id   string
 }
 
-// OnStepDown sets a function that is called when this node gives up its leadership of term
-// without Raft's knowledge. The function must not block.
+// OnStepDown sets a function to call when the transport steps down on behalf of a blocked Raft instance. The function
+// receives the term and must not block.
 func (t *Transport) OnStepDown(f func(term uint64)) { t.stepDown.listener.Store(&f) }
 
 // Leader returns the ServerID of the group's leader, or "" if it is unknown. Unlike Raft's own
@@ -80,8 +80,8 @@ func (t *Transport) noteLeader(id string, term uint64) {
 	}
 }
 
-// checkLeading fails for a request of a term in which this node has stepped down. It first waits until
-// Raft has stepped down too, because Raft would log every failure and retry at once.
+// checkLeading returns an error if the transport has stepped down in the given term. It delays the error until Raft has
+// stepped down too, because Raft would log every failure and retry immediately.
 func (t *Transport) checkLeading(term uint64) error {
 	if term == 0 || t.stepDown.term.Load() != term {
 		return nil
@@ -92,9 +92,9 @@ func (t *Transport) checkLeading(term uint64) error {
 	return errSteppedDown
 }
 
-// StepDown runs while this node's disk is stalled, which ends with ctx. It gives up the leadership of
-// every group whose other voters can elect a leader without this node. Any other group keeps its
-// leader and waits. stalled reports whether a peer's disk is known to be stalled too.
+// StepDown runs during a local disk stall; cancel ctx when the stall ends. It gives up the leadership of every group whose
+// other voters can elect a leader without this node. The remaining groups keep their leader and wait for the disk. The
+// stalled callback reports whether a peer's disk is known to be stalled too.
 func (ts *Transports) StepDown(ctx context.Context, stalled func(serverID string) bool) {
 	var elections sync.WaitGroup
 	defer elections.Wait()
@@ -118,7 +118,7 @@ func (ts *Transports) list() []*Transport {
 	return slices.Collect(maps.Values(ts.groups))
 }
 
-// successors returns the healthy voters of a group that this node leads, or nil unless they are a majority.
+// successors returns the other healthy voters of a group led by this node, or nil if they do not form a majority.
 func (t *Transport) successors(stalled func(serverID string) bool) (term uint64, healthy []string) {
 	r := t.raft.Load()
 	if r == nil {
@@ -154,7 +154,7 @@ func (t *Transport) giveUpLeadership(term uint64) {
 func (t *Transport) requestElection(term uint64, successors []string) {
 	for attempt := range electionRequests {
 		replicas := t.replicasByLog(successors)
-		if attempt > 0 { // one that did not respond may be winning the election
+		if attempt > 0 { // a successor that did not respond may be winning the election
 			replicas = slices.DeleteFunc(replicas, func(r namedReplica) bool { return r.State == "" })
 		}
 		if slices.ContainsFunc(replicas, func(r namedReplica) bool { return r.State == "leader" }) {
@@ -162,7 +162,7 @@ func (t *Transport) requestElection(term uint64, successors []string) {
 		}
 		for _, r := range replicas {
 			if r.State == "candidate" && r.Term > term {
-				break // its election is in progress
+				break // this successor is already running an election
 			}
 			err := t.TimeoutNow(raft.ServerID(r.id), "", nil, new(raft.TimeoutNowResponse))
 			if err == nil {
@@ -183,8 +183,8 @@ type namedReplica struct {
 	id string
 }
 
-// replicasByLog returns the replicas, the most up-to-date first. Those that do not respond in time
-// come last and have only their id.
+// replicasByLog returns the replicas, sorted with the most up-to-date log first. Replicas that do not respond in time come
+// last, with only the id field set.
 func (t *Transport) replicasByLog(ids []string) []namedReplica {
 	ctx, cancel := context.WithTimeout(t.ctx, positionTimeout)
 	defer cancel()

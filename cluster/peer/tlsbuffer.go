@@ -6,13 +6,13 @@ import (
 )
 
 const (
-	tlsRecordBytes   = 16 << 10 // the most plaintext in one TLS record
-	tlsOverheadBytes = 64       // at least what encryption adds to a record
+	tlsRecordBytes   = 16 << 10 // maximum plaintext size of a TLS record
+	tlsOverheadBytes = 64       // upper bound on the encryption overhead per record
 	readAheadBytes   = 256 << 10
 )
 
-// recordConn sits beneath crypto/tls, which otherwise makes one system call for each record that it reads or
-// writes. It takes pooled buffers only for large transfers, and it never delays a write.
+// recordConn buffers the socket I/O of crypto/tls, which would otherwise make one system call per TLS record. It uses pooled
+// buffers only for large transfers, and never delays a write.
 //
 // crypto/tls serializes its calls to Read, and separately its calls to Write.
 type recordConn struct {
@@ -28,7 +28,7 @@ type recordConn struct {
 	readErr     error // returned once the buffered data has been read
 }
 
-// above returns the connection that gRPC uses, given the TLS connection that has completed its handshake over c.
+// above wraps an established TLS connection for use by gRPC. The TLS connection must run over c.
 func (c *recordConn) above(secure net.Conn) net.Conn {
 	c.established = true
 	return &gatheringConn{Conn: secure, below: c}

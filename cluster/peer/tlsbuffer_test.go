@@ -61,7 +61,7 @@ func newTLSPair(t *testing.T) *tlsPair {
 	return p
 }
 
-// transfer sends size random bytes in one Write, and checks that they arrive without another.
+// transfer sends size random bytes in one Write, and checks that they all arrive without a further Write.
 func (p *tlsPair) transfer(t *testing.T, size int) {
 	t.Helper()
 	sent, got := make([]byte, size), make([]byte, size)

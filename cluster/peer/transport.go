@@ -27,7 +27,7 @@ type Transport struct {
 	ctx           context.Context
 	cancel        context.CancelFunc
 	raft          atomic.Pointer[raft.Raft] // nil before Attach
-	entries       raft.LogStore             // Raft's log; set before raft
+	entries       raft.LogStore             // Raft's log; set before the raft field
 	open          atomic.Bool               // Raft has started, so requests for the group are served
 	followed      atomic.Pointer[string]    // the leader that last contacted this replica
 	ineligible    atomic.Bool               // this node refuses leadership transfers
@@ -56,8 +56,8 @@ func newTransport(all *Transports, group uint64) *Transport {
 	}
 }
 
-// Attach connects the transport to its Raft instance and log. Call it right after raft.NewRaft. Without it, no
-// heartbeat is acknowledged, there is no lease and no fast failover, and the last entries of a burst are delayed.
+// Attach connects the transport to its Raft instance and log. Call it right after raft.NewRaft. Until then, heartbeats are
+// not acknowledged, leases and fast failover do not work, and the last entries of a burst are delayed.
 func (t *Transport) Attach(r *raft.Raft, entries raft.LogStore) {
 	t.entries = entries
 	t.raft.Store(r)
@@ -74,14 +74,14 @@ func (t *Transport) LocalAddr() raft.ServerAddress {
 	return raft.ServerAddress(t.all.cfg.Identity.ServerID)
 }
 
-// EncodePeer gives the ServerID, which is the address.
+// EncodePeer encodes the peer's ServerID, which also serves as its Raft address.
 func (t *Transport) EncodePeer(id raft.ServerID, _ raft.ServerAddress) []byte { return []byte(id) }
 
 // DecodePeer is the inverse of EncodePeer.
 func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
-// SetHeartbeatHandler is Raft's last call before it starts, and opens the group to peers. The handler
-// is unsafe and never called: see serveBeat.
+// SetHeartbeatHandler starts serving peers' requests for the group, because Raft calls it last during startup. The handler
+// itself is unsafe and never called; see serveBeat.
 func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) { t.open.Store(true) }
 
 // Close aborts all requests in flight and stops serving the group on this node.
@@ -133,7 +133,7 @@ func (t *Transport) RequestVote(id raft.ServerID, _ raft.ServerAddress, r *raft.
 	if r.LeadershipTransfer {
 		t.lease.noteForced(r.Term)
 		t.delayVotes()
-	} else if t.voteDelay.wait(t.ctx) != nil { // the request implies this node's own vote
+	} else if t.voteDelay.wait(t.ctx) != nil { // requesting votes implies that this node votes for itself
 		return ErrTransportClosed
 	}
 	a, err := t.vote(id, &pb.RaftVoteRequest{
@@ -189,8 +189,8 @@ func (t *Transport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, _ *raft.T
 	return nil
 }
 
-// Vote serves vote and pre-vote requests. A process that has just started waits for one lease period, because its
-// predecessor may have promised a leader not to vote.
+// Vote serves vote and pre-vote requests. After a restart it waits for one lease period, because a leader's lease may still
+// rely on an acknowledgement from this node's previous process.
 func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.RaftVoteAnswer, error) {
 	t, err := ts.find(r.Group)
 	if err != nil {
@@ -234,7 +234,7 @@ func (ts *Transports) Vote(ctx context.Context, r *pb.RaftVoteRequest) (*pb.Raft
 	return &pb.RaftVoteAnswer{Term: a.Term, Granted: a.Granted, LeaseReleased: a.Term >= r.Term && t.lease.releases(r.Term)}, nil
 }
 
-// TimeoutNow serves a leader that transfers leadership to this node.
+// TimeoutNow handles a leader's request to transfer leadership to this node.
 func (ts *Transports) TimeoutNow(ctx context.Context, r *pb.RaftTimeoutNowRequest) (*pb.RaftTimeoutNowAnswer, error) {
 	t, err := ts.find(r.Group)
 	if err != nil {

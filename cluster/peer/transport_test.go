@@ -116,7 +116,7 @@ func TestLeaseExpiresBeforeAnotherLeaderIsElected(t *testing.T) {
 		network := memconn.New()
 		members := cluster(t, network)
 		awaitLeader(t, members)
-		time.Sleep(2 * time.Second) // another candidate may have been about to replace it
+		time.Sleep(2 * time.Second) // another candidate may be about to replace the leader
 		leader := awaitLeader(t, members)
 		await(t, "a lease", time.Second, func() bool { return leader.transport.Lease().After(time.Now()) })
 		for range 100 { // a healthy leader never loses its lease

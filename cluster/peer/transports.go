@@ -21,18 +21,18 @@ const keyGroup = "warren-group"
 type TransportsConfig struct {
 	Identity Identity
 	Conns    *Conns
-	// Lease is how long a follower refrains from electing another leader, counted from when the leader sent the request
-	// that it acknowledged. It is half of Raft's HeartbeatTimeout. The default is 500 ms.
+	// Lease is how long a follower will not vote for another leader after acknowledging a request, counted from when the
+	// request was sent. It is half of Raft's HeartbeatTimeout. The default is 500 ms.
 	Lease time.Duration
-	// CallTimeout bounds votes and heartbeats; default 1 s.
+	// CallTimeout is the timeout for vote requests and heartbeats. The default is 1 s.
 	CallTimeout time.Duration
-	// InFlight is the number of concurrent append requests per follower. A second request hides network latency while
-	// the first is synced. More only make the requests smaller. The default is 2.
+	// InFlight is the number of concurrent append requests per follower. A second request hides network latency while the
+	// first is synced. Higher values only result in smaller requests. The default is 2.
 	InFlight int
 	// Alarms, if set, is called with the resource alarms in each peer's heartbeats. It must not block.
 	Alarms func(serverID string, alarms uint32)
-	// Comes, if set, reports whether a replica that is not open yet is about to be opened, so that it is not
-	// mistaken for a lost one.
+	// Comes, if set, reports whether the local replica of a group is about to be opened. This keeps a replica that is still
+	// starting from being treated as lost.
 	Comes func(group uint64) bool
 	// SnapshotRate limits the combined bytes per second of the snapshots that this node sends. The default is 128 MiB.
 	SnapshotRate int64

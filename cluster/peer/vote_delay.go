@@ -8,19 +8,18 @@ import (
 	"github.com/warrenmq/warren/cluster/internal/wait"
 )
 
-// voteDelay keeps a follower from helping to elect a new leader while the current leader may still
-// count it toward its lease. Raft does that for the requests that it has processed. voteDelay covers
-// what Raft does not know about: heartbeats acknowledged while its main loop was busy, and requests
-// acknowledged before the replica was reopened. A leadership transfer is not delayed.
+// voteDelay keeps a follower from voting while the current leader's lease may still rely on that follower. Raft enforces this
+// itself for the requests that it has processed. voteDelay covers the remaining cases: heartbeats acknowledged while Raft's
+// main loop was busy, and requests acknowledged before the replica was reopened. A leadership transfer is not delayed.
 //
-// Raft raises its term before it grants or requests a vote, and wait is called after that. So a
-// concurrent heartbeat either sees the new term and is not acknowledged, or delays the vote.
+// voteDelay.wait is called after Raft has raised its term to grant or request a vote. So a concurrent heartbeat either sees
+// the new term and is not acknowledged, or delays the vote.
 type voteDelay struct {
 	mu    sync.Mutex
 	until time.Time
 }
 
-// extendIf delays votes for d from now if following reports true, and returns that result.
+// extendIf delays votes for d from now if the callback returns true. It returns the callback's result.
 func (v *voteDelay) extendIf(d time.Duration, following func() bool) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -31,7 +30,7 @@ func (v *voteDelay) extendIf(d time.Duration, following func() bool) bool {
 	return true
 }
 
-// wait returns nil when a vote may leave this node.
+// wait blocks until this node may grant or request a vote.
 func (v *voteDelay) wait(ctx context.Context) error {
 	v.mu.Lock()
 	left := time.Until(v.until)

@@ -26,9 +26,9 @@ type gain struct {
 	load  int // how many more replicas the source node has than the destination
 }
 
-// Balance returns the best single replica move between open nodes, if any is an improvement. It prefers a move that
-// spreads a group over more zones. Otherwise it moves a replica to a node with at least two fewer, without worsening
-// the zone spread. Each move reduces the total imbalance, so balancing terminates.
+// Balance returns the best single replica move between nodes that are not Closed, if any move helps. It prefers a move that
+// spreads a group over more zones. Otherwise it picks a destination with at least two fewer replicas than the source, without
+// worsening the zone spread. Each move reduces the total imbalance, so balancing terminates.
 func Balance(nodes []Node, groups []Group) (best Move, ok bool) {
 	byID := make(map[string]Node, len(nodes))
 	for _, n := range nodes {

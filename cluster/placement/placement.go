@@ -18,8 +18,8 @@ type Node struct {
 	Closed bool   // keeps its replicas but gets no new ones
 }
 
-// Choose extends keep with open nodes until it has count nodes or none are left. It picks from the zone with the fewest
-// replicas so far, and breaks ties by lowest load and then by lowest ID. The result starts with keep, in order.
+// Choose returns the nodes in keep, in order, plus more nodes up to a total of count, skipping Closed nodes. It picks from
+// the zone with the fewest replicas so far, and breaks ties by lowest load and then by lowest ID.
 func Choose(nodes []Node, keep []string, count int) []string {
 	chosen := slices.Clone(keep)
 	inZone := make(map[string]int)
@@ -47,8 +47,8 @@ func Choose(nodes []Node, keep []string, count int) []string {
 	return chosen
 }
 
-// Without removes the replica on node gone, and adds a replacement if fewer than count remain. ok is false if no node
-// can take the replacement.
+// Without removes the given node from replicas, and adds a replacement if fewer than count replicas remain. ok is false if no
+// node can take the replacement.
 func Without(nodes []Node, replicas []string, gone string, count int) (left []string, ok bool) {
 	others := slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool { return n.ID == gone })
 	left = slices.DeleteFunc(slices.Clone(replicas), func(id string) bool { return id == gone })
@@ -56,8 +56,8 @@ func Without(nodes []Node, replicas []string, gone string, count int) (left []st
 	return left, len(left) >= min(count, len(replicas))
 }
 
-// Groups places several new groups with the same preferred leader. Each gets up to replicas nodes, the preferred one
-// first. Earlier groups count as load for later ones.
+// Groups places several new groups with the same preferred leader. Each group gets up to the requested number of replicas,
+// with the preferred leader first. Groups placed earlier count as load when placing later groups.
 func Groups(nodes []Node, preferred string, groups, replicas int) [][]string {
 	nodes = slices.Clone(nodes)
 	sets := make([][]string, 0, groups)

@@ -9,34 +9,34 @@ import (
 type Mobility int
 
 const (
-	// Fixed groups keep their leader. Their queues count toward its load.
+	// Fixed groups keep their leader. Their queues still count toward that leader's load.
 	Fixed Mobility = iota
-	// Swappable groups change leaders in exchange for each other, so every node keeps its number of them.
-	// The new leader need not hold a replica yet.
+	// Swappable groups only swap leaders with each other, so the number of swappable groups per node is constant. The new
+	// leader need not hold a replica yet.
 	Swappable
-	// AmongReplicas groups move to any node that holds a replica, without an exchange.
+	// AmongReplicas groups can move their leadership to any node that holds a replica, without a swap.
 	AmongReplicas
 )
 
-// Leadership is a group as Spread sees it.
+// Leadership describes a group as input to Spread.
 type Leadership struct {
 	Leader   string   // one of the nodes given to Spread
-	Replicas []string // nodes that can lead the group without copying it
+	Replicas []string // nodes that already have a replica, so they can lead without copying data
 	Selected int      // queues that count toward the balance
-	Queues   int      // all queues, which a leader change interrupts
+	Queues   int      // total number of queues; a leader change interrupts all of them
 	Mobility Mobility
 }
 
 const (
 	// searchSteps bounds the exhaustive search, which is exponential in the number of groups.
 	searchSteps = 200_000
-	// copyCost is how many leadership transfers are preferable to copying one replica.
+	// copyCost is the cost of copying one replica, relative to a leadership transfer.
 	copyCost = 1000
 )
 
-// Spread returns a leader for each group, such that the nodes lead the selected queues as evenly as whole
-// groups allow: the sum of the squares of their loads is minimal. Among equally even results it prefers
-// those that copy few replicas and interrupt few queues. It changes nothing unless that is more even.
+// Spread returns a leader for each group. It distributes the selected queues as evenly as possible without splitting groups,
+// by minimizing the sum of the squared node loads. Ties go to results that copy few replicas and interrupt few queues.
+// Leaders change only if the result is more even than the current assignment.
 //
 // If the search exceeds searchSteps, the result is the best one found, and no single move or swap improves it.
 func Spread(nodes []string, groups []Leadership) []string {
@@ -73,7 +73,7 @@ func (s *spread) hasReplica(group, node int) bool {
 	return slices.Contains(s.groups[group].Replicas, s.nodes[node])
 }
 
-// cost is the disruption of letting a node lead a group.
+// cost returns how disruptive it is to make the node the group's leader.
 func (s *spread) cost(group, node int) int {
 	g := &s.groups[group]
 	switch {
@@ -131,7 +131,7 @@ func (s *spread) improve() {
 	}
 }
 
-// search looks for a more even assignment by branch and bound. It finds those that take several swaps at once.
+// search uses branch and bound to find a more even assignment, including assignments that need several swaps at once.
 func (s *spread) search() {
 	b := branching{
 		spread: s, best: squares(s.loads()), steps: searchSteps,
@@ -152,7 +152,7 @@ func (s *spread) search() {
 			b.fillers = append(b.fillers, i)
 		}
 	}
-	// Swappable groups come last, so that nodes with equal loads and slots are interchangeable for the rest.
+	// Assign swappable groups last. By then, nodes with the same load and the same free slots are interchangeable.
 	slices.SortStableFunc(b.order, func(i, j int) int {
 		x, y := &s.groups[i], &s.groups[j]
 		return cmp.Or(cmp.Compare(y.Mobility, x.Mobility), cmp.Compare(y.Selected, x.Selected))
@@ -160,7 +160,7 @@ func (s *spread) search() {
 	b.assign(0, remaining)
 }
 
-// branching is the state of search.
+// branching holds the state of the branch-and-bound search.
 type branching struct {
 	*spread
 	order   []int // the groups to assign
@@ -220,11 +220,11 @@ func (b *branching) accept() {
 	}
 }
 
-// lowerBound is the smallest sum of squares that loads can have after adding more queues one by one.
+// lowerBound returns the minimum sum of squared loads if the remaining queues could be assigned individually.
 func lowerBound(loads []int, more int) int {
 	sorted := slices.Clone(loads)
 	slices.Sort(sorted)
-	count, total := 1, sorted[0]+more // the least loaded nodes are filled to one level
+	count, total := 1, sorted[0]+more // fill up the least loaded nodes until their loads are equal
 	for count < len(sorted) && sorted[count]*count < total {
 		total += sorted[count]
 		count++

@@ -32,7 +32,7 @@ type Conns interface {
 
 // Local gives access to this node and its clients.
 type Local interface {
-	// Close closes a connection by its name; false when there is none.
+	// Close closes the named connection and reports whether it existed.
 	Close(name, reason string) bool
 	// Channels counts the open channels of a user.
 	Channels(user string) int
@@ -55,8 +55,8 @@ type Config struct {
 	Limits Limits
 	Local  Local
 	Logger *slog.Logger // default slog.Default()
-	// Yield closes this node's MQTT connection with a client ID, for TakeOver on another node. It returns when the
-	// connection is closed, or false if the connection outranks the new one. Nil means that there are no such connections.
+	// Yield serves another node's TakeOver: it closes the local MQTT connection with the given client ID and waits. It
+	// returns false instead if the local connection has a higher rank. A nil Yield means no MQTT connections.
 	Yield func(ctx context.Context, vhost, clientID string, rank uint64) bool
 }
 
@@ -175,8 +175,8 @@ func (r *Roster) CloseConnection(ctx context.Context, name, reason string) bool 
 	return found
 }
 
-// TakeOver closes the MQTT connections with a client ID on all other nodes that respond. It returns false if a
-// concurrent takeover with a higher rank keeps the ID.
+// TakeOver closes the MQTT connections that use the given client ID on all other responding nodes. It returns false if it
+// loses to a concurrent takeover with a higher rank.
 func (r *Roster) TakeOver(ctx context.Context, vhost, clientID string, rank uint64) bool {
 	request := &pb.RosterCloseRequest{Takeover: &pb.RosterTakeover{Vhost: vhost, ClientId: clientID, Rank: rank}}
 	replies := queryOthers(ctx, r, func(ctx context.Context, c pb.RosterClient) (*pb.RosterCloseReply, error) {
@@ -216,7 +216,7 @@ func (r *Roster) MaintainNode(ctx context.Context, serverID string, drained bool
 // maxResponseBytes bounds one node's response. It is enough for the statistics of several million queues.
 const maxResponseBytes = 256 << 20
 
-// queryOthers queries all other nodes concurrently, and returns the responses that arrive in node order.
+// queryOthers queries all other nodes concurrently, and returns the received responses, ordered by node.
 func queryOthers[T any](ctx context.Context, r *Roster, question func(context.Context, pb.RosterClient) (*T, error)) []*T {
 	nodes := r.cfg.Others()
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)

@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// Generated certificates never expire. Anyone who could renew one knows the secret and can create one at any
-// time, so expiry would protect nothing. It would only stop clusters with wrong clocks. RFC 5280 §4.1.2.5
-// specifies this notAfter for certificates without an expiration date.
+// Generated certificates never expire. Anyone who knows the secret can create a certificate at any time, so expiry would add
+// no security and would only break clusters with wrong clocks. RFC 5280 §4.1.2.5 specifies this notAfter value for
+// certificates without an expiration date.
 func validity() (notBefore, notAfter time.Time) {
 	return time.Unix(0, 0).UTC(), time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
 }

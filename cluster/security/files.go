@@ -38,7 +38,7 @@ type credentials struct {
 	stamp fileStamp // identifies the version of the source files
 }
 
-// fileStamp changes when one of the files does.
+// fileStamp identifies a version of the three files. It changes when any of them is modified.
 type fileStamp [3]struct {
 	modified time.Time
 	bytes    int64

@@ -80,7 +80,7 @@ func peerLeaf(state tls.ConnectionState) (*x509.Certificate, error) {
 	return state.PeerCertificates[0], nil
 }
 
-// certificateID returns the ServerID in the first Warren URI. issue writes exactly one.
+// certificateID returns the ServerID in the certificate's first Warren URI. Generated certificates have exactly one.
 func certificateID(leaf *x509.Certificate) (string, bool) {
 	for _, u := range leaf.URIs {
 		id := strings.TrimPrefix(u.Path, "/")

@@ -7,8 +7,8 @@ import (
 	"fmt"
 )
 
-// ErrUntrusted is wrapped when a peer's certificate does not come from this
-// cluster's authority: it was started with another secret, or with none.
+// ErrUntrusted means that a peer's certificate was not issued by this cluster's CA, because the peer was started with a
+// different secret or without a secret.
 var ErrUntrusted = errors.New("peer does not share this cluster's secret")
 
 // NodeTLS returns the server and client configurations for mutual TLS 1.3, and issues the certificate for serverID.
@@ -24,7 +24,7 @@ func (k *Keys) NodeTLS(serverID string) (server, client *tls.Config, err error) 
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 			return pair().cert, nil
 		},
-		// VerifyConnection checks the chain instead of crypto/tls, so that both sides report the same clear error.
+		// The chain is checked in VerifyConnection, not by crypto/tls, so that both sides report the same clear error.
 		ClientAuth:             tls.RequireAnyClientCert,
 		VerifyConnection:       chainVerifier(pair, x509.ExtKeyUsageClientAuth),
 		SessionTicketsDisabled: true, // connections are few and long-lived
@@ -58,8 +58,8 @@ func (k *Keys) pairs(serverID string) (func() *credentials, error) {
 	return func() *credentials { return made }, nil
 }
 
-// Expect returns client narrowed to one peer: a handshake with any other node of
-// the cluster fails with ErrIdentity.
+// Expect returns a copy of the client configuration that accepts only serverID. A handshake with any other node of the
+// cluster fails with ErrIdentity.
 func Expect(client *tls.Config, serverID string) *tls.Config {
 	narrowed := client.Clone()
 	chain := client.VerifyConnection
@@ -72,8 +72,8 @@ func Expect(client *tls.Config, serverID string) *tls.Config {
 	return narrowed
 }
 
-// chainVerifier checks that the peer's certificate was issued, for this use, by
-// one of the pair's authorities. crypto/tls has by then proven that the peer holds its key.
+// chainVerifier returns a function that checks that a trusted CA issued the peer's certificate for the given usage.
+// crypto/tls itself verifies that the peer holds the private key.
 func chainVerifier(pair func() *credentials, usage x509.ExtKeyUsage) func(tls.ConnectionState) error {
 	return func(state tls.ConnectionState) error {
 		leaf, err := peerLeaf(state)

@@ -12,7 +12,7 @@ func TestTimersFireAtMultiplesOfTheirPeriod(t *testing.T) {
 		time.Sleep(130 * time.Millisecond)
 		for _, c := range []struct{ period, want time.Duration }{
 			{200 * time.Millisecond, 200 * time.Millisecond},
-			{200 * time.Millisecond, 400 * time.Millisecond}, // at a multiple, the next one is a whole period away
+			{200 * time.Millisecond, 400 * time.Millisecond}, // exactly on a tick, the next tick is a full period away
 			{time.Second, time.Second},
 		} {
 			if got := (<-Next(c.period)).Sub(start); got != c.want {

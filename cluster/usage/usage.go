@@ -1,5 +1,5 @@
-// Package usage exchanges the reports by which nodes enforce quotas together (see broker/quota). While no quota is set,
-// it measures and sends nothing.
+// Package usage exchanges usage reports between nodes, to enforce quotas cluster-wide (see broker/quota). It is idle while no
+// quota is set.
 package usage
 
 import (
@@ -20,7 +20,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-// sendTimeout bounds one report to one node. A lost report is not repeated, because the next one replaces it.
+// sendTimeout is the timeout for sending a report. A lost report is not resent, because the next report replaces it.
 const sendTimeout = time.Second
 
 // Config holds the dependencies of an Exchange. All are required.
@@ -38,7 +38,7 @@ type Exchange struct {
 	pb.UnimplementedQuotaServer
 	cfg Config
 
-	sending sync.Map // has the ServerIDs to which a report is in flight
+	sending sync.Map // set of ServerIDs with a report in flight
 }
 
 // New returns an Exchange. Run starts it.
@@ -73,7 +73,7 @@ func (e *Exchange) Run(ctx context.Context) error {
 	}
 }
 
-// measure returns the stored bytes in the groups that this node leads, for the tenants that have a quota on them.
+// measure returns the bytes stored per tenant in each group that this node leads, for tenants with a storage quota.
 func (e *Exchange) measure() map[uint64]map[quota.Tenant]uint64 {
 	tenants := e.cfg.Limiter.StorageTenants()
 	owners := make([]queue.Owner, len(tenants))
@@ -86,7 +86,7 @@ func (e *Exchange) measure() map[uint64]map[quota.Tenant]uint64 {
 	for group, engine := range e.cfg.Engines() {
 		groups[group] = nil
 		if len(tenants) == 0 {
-			continue // the empty entry still replaces the group's last one
+			continue // an empty entry is still needed, to replace the group's previous report
 		}
 		used, stored := engine.Usage(), make(map[quota.Tenant]uint64)
 		for i, t := range tenants {

@@ -174,7 +174,7 @@ func (b *Balancer) ended(i int) {
 	b.nodes[i].open--
 }
 
-// forward copies one direction and propagates EOF, leaving the other direction open. An error closes both.
+// forward copies data in one direction and propagates EOF as a half-close. An error closes both connections.
 func forward(to, from net.Conn) {
 	_, err := io.Copy(to, from)
 	if half, ok := to.(interface{ CloseWrite() error }); ok && err == nil {

@@ -28,7 +28,7 @@ const (
 // QueueTypes are the values of Config.QueueType.
 var QueueTypes = []string{"quorum", "classic", "stream", "transient", "default"}
 
-// Config describes a run. Its errors name the flags of `warren bench`.
+// Config describes a benchmark run. Validation errors refer to fields by their `warren bench` flag names.
 type Config struct {
 	URLs []string    // clients are spread over these
 	TLS  *tls.Config // for amqps URLs; nil trusts the system's certificate authorities
@@ -41,7 +41,7 @@ type Config struct {
 	KeepQueues bool     // do not delete the queues that the run created
 
 	SizeBytes     int
-	Rate          float64 // messages per second and publisher; 0 is unlimited
+	Rate          float64 // messages per second per publisher; 0 is unlimited
 	ConfirmWindow int     // unconfirmed messages per publisher; 0 disables confirms
 	Prefetch      int     // 0 is unlimited
 	AutoAck       bool
@@ -49,7 +49,7 @@ type Config struct {
 
 	Warmup   time.Duration
 	Duration time.Duration // after the warm-up; 0 is unlimited
-	Count    int64         // messages per publisher, or to consume if there is no publisher; 0 is unlimited
+	Count    int64         // messages per publisher or, without publishers, total messages to consume; 0 is unlimited
 	Timeout  time.Duration // longest wait for the broker
 }
 

@@ -31,7 +31,7 @@ func (e *closeError) Error() string {
 	return fmt.Sprintf("the broker closed the %s: %d %q", e.scope, e.code, e.text)
 }
 
-// conn is an AMQP connection with one channel. One goroutine reads from it, and any may write.
+// conn is an AMQP connection with one channel. Only one goroutine reads from it, but any goroutine may write.
 type conn struct {
 	run      *run
 	endpoint endpoint
@@ -41,7 +41,7 @@ type conn struct {
 
 	writeLock chan struct{} // holds a token during a write
 	closing   atomic.Bool   // connection.close was sent, or is about to be
-	ended     chan struct{} // closed when reading has ended for good
+	ended     chan struct{} // closed once nothing more will be read
 
 	// The fields below belong to the goroutine that reads.
 	frames       *wire.Reader
@@ -58,7 +58,7 @@ func (c *conn) Read(p []byte) (int, error) {
 	if c.idle != nil {
 		c.idle()
 	}
-	// Moving the deadline for every read would be a measurable part of the cost of a message.
+	// Extend the read deadline only occasionally. Doing so on every read adds measurable cost per message.
 	if c.silenceMax > 0 && c.readAt >= c.extendReadAt {
 		c.extendReadAt = c.readAt + time.Second
 		if err := c.stream.SetReadDeadline(time.Now().Add(c.silenceMax + time.Second)); err != nil {
@@ -88,8 +88,8 @@ func (c *conn) readFrame() (wire.Frame, error) {
 	}
 }
 
-// parse decodes a method frame and handles the methods that the broker can send at any time. It
-// returns nil if there is nothing left for the caller to do.
+// parse decodes a method frame and handles the methods that the broker can send at any time. It returns a nil method if it
+// has already handled the frame.
 func (c *conn) parse(f wire.Frame) (wire.Method, error) {
 	if f.Type != wire.FrameMethod {
 		return nil, fmt.Errorf("protocol error: expected a method, got a frame of type %d", f.Type)
@@ -197,7 +197,7 @@ func (c *conn) send(channel uint16, m wire.Method) error {
 	return c.write(wire.AppendMethodFrame(nil, channel, m))
 }
 
-// write writes complete frames. It blocks while the broker does not read, until the socket is closed.
+// write writes complete frames. If the broker stops reading, it blocks until reading resumes or the socket is closed.
 func (c *conn) write(frames []byte) error {
 	c.writeLock <- struct{}{}
 	defer func() { <-c.writeLock }()
@@ -210,7 +210,7 @@ func (c *conn) write(frames []byte) error {
 	return nil
 }
 
-// sendHeartbeats runs until the connection ends. The reader reports a broken connection.
+// sendHeartbeats sends heartbeats until the connection closes. Connection errors are left for the read loop to report.
 func (c *conn) sendHeartbeats(interval time.Duration) {
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
@@ -246,13 +246,13 @@ func (c *conn) serve(handle func(wire.Frame) error) error {
 	return c.readErr
 }
 
-// shutdown closes a connection whose read loop is running. It returns nil if the broker has confirmed
-// the close within the given time, and has thus processed all that was sent before.
+// shutdown closes a connection whose read loop is running. It returns nil if the broker confirms the close within the given
+// time, which proves that the broker has processed all earlier frames.
 func (c *conn) shutdown(wait time.Duration) error {
 	timeout := time.AfterFunc(wait, c.abort)
 	c.closing.Store(true)
 	c.writeLock <- struct{}{}
-	// If the write fails, the read loop ends with the reason.
+	// Ignore a write error. The read loop reports the cause.
 	_, _ = c.stream.Write(wire.AppendMethodFrame(nil, 0, &wire.ConnectionClose{ReplyCode: wire.ReplySuccess, ReplyText: "OK"}))
 	<-c.writeLock
 	<-c.ended

@@ -12,12 +12,12 @@ import (
 // counts them afterward, so every counted delivery has been acknowledged.
 type consumer struct {
 	*conn
-	queues     []string // the consumer tag is the index
+	queues     []string // indexed by consumer tag
 	subscribed int
 
 	acks    []byte // encoded and not yet written
 	lastTag uint64
-	unacked int // deliveries up to lastTag that acks does not cover
+	unacked int // deliveries up to lastTag whose acknowledgement is not encoded yet
 	stamp   [stampBytes]byte
 
 	consumed, recognized, redelivered int64 // since the latest flush
@@ -34,8 +34,8 @@ func newConsumer(c *conn, queues []string) (*consumer, error) {
 	return k, nil
 }
 
-// subscribe requests the next subscription. The read loop receives the reply, because deliveries
-// from the previous queue can arrive first.
+// subscribe sends basic.consume for the next queue. The read loop handles the reply, because deliveries from the previous
+// queue can arrive first.
 func (k *consumer) subscribe() error {
 	return k.send(channelID, &wire.BasicConsume{Queue: k.queues[k.subscribed], ConsumerTag: strconv.Itoa(k.subscribed), NoAck: k.run.cfg.AutoAck})
 }
@@ -116,7 +116,7 @@ func (k *consumer) flush() {
 		k.appendAck()
 	}
 	if len(k.acks) > 0 {
-		// If the write fails, the next read returns the reason.
+		// Ignore a write error. The next read reports the cause.
 		_ = k.write(k.acks)
 		k.acks = k.acks[:0]
 	}

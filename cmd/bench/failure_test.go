@@ -46,7 +46,7 @@ func TestNacksFailTheRun(t *testing.T) {
 	})
 }
 
-// deleteQueueAt deletes the run's queue, as an operator could.
+// deleteQueueAt simulates an operator deleting the benchmark's queue at time d.
 func (f *fixture) deleteQueueAt(d time.Duration) {
 	f.cfg.Queues, f.cfg.QueueNames = 0, []string{"q"}
 	f.after(d, func() {

@@ -64,7 +64,7 @@ func (f *fixture) execute() {
 	f.network.Kill("client")
 }
 
-// after calls do at a virtual time after the start of the test.
+// after schedules a function to run after d of virtual time.
 func (f *fixture) after(d time.Duration, do func()) { time.AfterFunc(d, do) }
 
 // wantOutcome checks the status, and that the error contains the given text. An empty text means no error.
@@ -92,7 +92,7 @@ func (f *fixture) wantWarning(text string) {
 	}
 }
 
-// wantNear allows for the width of a histogram bucket and for the interval between two messages.
+// wantNear checks that got is close to want, allowing for the histogram bucket width and the message interval.
 func (f *fixture) wantNear(name string, got, want float64) {
 	f.Helper()
 	if got < want*0.97 || got > want*1.03 {

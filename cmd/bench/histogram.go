@@ -33,8 +33,8 @@ func bucketRange(bucket int) (lowest, highest time.Duration) {
 
 func (h *histogram) add(d time.Duration) { h.buckets[bucketOf(d)].Add(1) }
 
-// addSeries adds n durations that start at first and grow by step nanoseconds. It takes one
-// iteration per bucket, because an unreachable rate can leave billions of messages unsent.
+// addSeries adds the n durations first, first+step, and so on, with step in nanoseconds. It iterates over buckets instead of
+// samples, because a target rate that is far too high can leave billions of messages unsent.
 func (h *histogram) addSeries(first time.Duration, step float64, n int64) {
 	for i := int64(0); i < n; {
 		d := first + time.Duration(float64(i)*step)
@@ -74,8 +74,8 @@ func (d *distribution) count() (n int64) {
 	return n
 }
 
-// quantile returns the duration that the fraction q of the samples does not exceed, rounded up to
-// the end of its bucket. It is 0 if there are no samples.
+// quantile returns the q-quantile of the samples, rounded up to the upper bound of its bucket. It returns 0 if there are no
+// samples.
 func (d *distribution) quantile(q float64) time.Duration {
 	n := d.count()
 	rank := min(max(int64(math.Ceil(q*float64(n))), 1), n)

@@ -30,7 +30,7 @@ const (
 // (class, weight, body size and properties) and the 7-byte header of the first body frame.
 const bodyOffset = wire.FrameOverhead + 12 + len(persistentProperties) + 7
 
-// bodySize reads the payload of a header frame, whose minimum length wire.Reader has checked.
+// bodySize returns the body size from a content header's payload. wire.Reader has already checked the payload length.
 func bodySize(header []byte) uint64 { return binary.BigEndian.Uint64(header[4:]) }
 
 // parseDeliver reads the payload of basic.deliver. Unlike wire.ParseMethod, it does not allocate.

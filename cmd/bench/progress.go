@@ -13,7 +13,7 @@ type progress struct {
 	previous sample
 }
 
-// sample is a run's totals at one time.
+// sample is a snapshot of a run's totals.
 type sample struct {
 	at                                          time.Duration
 	sent, confirmed, consumed, nacked, returned int64
@@ -59,7 +59,7 @@ func (p *progress) update(now time.Duration) {
 	r.logf("%4.0fs  %s%s", (now - r.start).Seconds(), strings.Join(parts, ", "), p.state(was.at))
 }
 
-// state describes an interval that started at the given time, unless it is an ordinary one.
+// state returns the status note for the interval that began at start, or "" if there is nothing to note.
 func (p *progress) state(start time.Duration) string {
 	s := &p.run.stats
 	from, until := s.period()
@@ -74,7 +74,7 @@ func (p *progress) state(start time.Duration) string {
 	return ""
 }
 
-// describe returns the line that announces the load.
+// describe returns a one-line description of the workload.
 func (r *run) describe() string {
 	target := r.endpoints[0].String()
 	if len(r.endpoints) > 1 {

@@ -15,9 +15,9 @@ import (
 const (
 	// batchBytes is the size at which a publisher stops adding messages to one write.
 	batchBytes = 64 << 10
-	// sleepMin lets a publisher with a very high rate send several messages per wakeup.
+	// sleepMin is a publisher's minimum sleep time. At very high rates, it sends several messages per wakeup.
 	sleepMin = 100 * time.Microsecond
-	// catchUpTime is how long after the deadline a publisher may send messages that were due before it.
+	// catchUpTime is how long after the deadline a publisher may still send overdue messages.
 	catchUpTime = 250 * time.Millisecond
 )
 
@@ -40,7 +40,7 @@ type publisher struct {
 
 	mu        sync.Mutex
 	pending   map[uint64]time.Duration // due times of unconfirmed messages, by delivery tag
-	lowestTag uint64                   // no pending tag is lower
+	lowestTag uint64                   // lower bound for the pending delivery tags
 	lastTag   uint64
 }
 
@@ -75,7 +75,7 @@ func (p *publisher) plan(index int, start, deadline time.Duration) {
 	if cfg.Rate == 0 {
 		return
 	}
-	// The publishers take turns, so that the broker sees an even load instead of bursts.
+	// Stagger the publishers' schedules, so that the broker sees an even load instead of bursts.
 	interval := float64(time.Second) / cfg.Rate
 	p.schedule = schedule{first: start + time.Duration(interval*float64(index)/float64(cfg.Publishers)), interval: interval}
 	if deadline != never {

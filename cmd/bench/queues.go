@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// queueNames returns the names from the configuration, or new ones that no other queue has.
+// queueNames returns the configured queue names, or else generates unique names.
 func queueNames(cfg *Config) []string {
 	if len(cfg.QueueNames) > 0 {
 		return cfg.QueueNames
@@ -24,7 +24,7 @@ func queueNames(cfg *Config) []string {
 	return names
 }
 
-// share returns the queues of the client with the given index. Every client gets a queue, and every queue a client.
+// share returns the queues assigned to one client. Each client gets at least one queue, and no queue is left out.
 func share(queues []string, index, clients int) []string {
 	var own []string
 	for i := index % len(queues); i < len(queues); i += clients {
@@ -56,7 +56,7 @@ func (r *run) declareThrough(ctx context.Context, endpoint int) error {
 		return err
 	}
 	defer c.close()
-	// An interrupt does not cancel a declaration in progress, which could then complete after the cleanup.
+	// An interrupt lets the current declaration finish. Otherwise the queue could be created after the cleanup.
 	for i := endpoint; i < len(r.queues) && ctx.Err() == nil; i += len(r.endpoints) {
 		if err := r.declare(c, createdQueue{r.queues[i], endpoint}); err != nil {
 			return fmt.Errorf("cannot declare queue %q on %v: %w", r.queues[i], c.endpoint, err)
@@ -92,28 +92,28 @@ func (r *run) declare(c *conn, q createdQueue) error {
 	_, refused := errors.AsType[*closeError](err)
 	switch {
 	case err == nil && (reply.MessageCount > 0 || reply.ConsumerCount > 0): // another client created it first
-	case err == nil, !refused && len(r.cfg.QueueNames) == 0: // without a reply, a generated queue may exist
+	case err == nil, !refused && len(r.cfg.QueueNames) == 0: // even without a reply, the queue with a generated name may have been created
 		r.created = append(r.created, q)
 	}
 	return err
 }
 
-// isNotFound reports whether the broker said that a queue does not exist. RabbitMQ uses the same code
-// for a queue whose node is down, but then it also refuses to create the queue.
+// isNotFound reports whether err is the broker's NOT_FOUND error. RabbitMQ also returns it for a queue whose node is down,
+// but in that case the following attempt to create the queue fails too.
 func isNotFound(err error) bool {
 	closed, ok := errors.AsType[*closeError](err)
 	return ok && closed.scope == "channel" && closed.code == wire.NotFound
 }
 
-// deleteQueues deletes the queues that the run created, and leaves the remaining ones in r.created.
-// It uses new connections, because the run's own may be blocked or broken.
+// deleteQueues deletes the queues that the run created. Queues that cannot be deleted stay in r.created. It opens new
+// connections, because the existing connections may be blocked or broken.
 func (r *run) deleteQueues(ctx context.Context) error {
 	var errs []error
 	for i := 0; i < len(r.endpoints) && len(r.created) > 0; i++ {
 		errs = append(errs, r.deleteThrough(ctx, i, func(q createdQueue) bool { return q.endpoint == i }))
 	}
-	// The queues of a node that is down can be deleted through another node. A name that the user chose
-	// is excluded, since it could belong to an unrelated queue if the URLs lead to different clusters.
+	// If a node is down, delete its queues through another node. Skip this for user-specified names, which could match
+	// unrelated queues if the URLs point to different clusters.
 	if i := slices.Index(errs, nil); i >= 0 && len(r.created) > 0 && len(r.cfg.QueueNames) == 0 {
 		errs = append(errs, r.deleteThrough(ctx, i, func(createdQueue) bool { return true }))
 	}

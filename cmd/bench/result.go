@@ -132,7 +132,7 @@ func (r *run) recordWaiting() (unsent int64) {
 		newest = max(newest, p.lastDue)
 	}
 	if r.cfg.timestamped() {
-		// It is not known which messages are undelivered. Assuming the newest gives a lower bound.
+		// The undelivered messages are not tracked individually. Assume they are the newest, for a lower latency bound.
 		var step float64
 		if r.cfg.Rate > 0 {
 			step = float64(time.Second) / (r.cfg.Rate * float64(r.cfg.Publishers))
@@ -142,8 +142,8 @@ func (r *run) recordWaiting() (unsent int64) {
 	return unsent
 }
 
-// measuredTime returns the time over which the counters' rates are averaged. If the run reached its
-// count, that time ends with the counters' last message.
+// measuredTime returns the period over which the counters' rates are averaged. If the run reached Config.Count, the period
+// ends at the last message that these counters recorded.
 func (r *run) measuredTime(counters ...*counter) time.Duration {
 	from, until := r.stats.period()
 	end := r.end
@@ -174,10 +174,10 @@ func summarize(l *latencies) *Latency {
 
 func milliseconds(d time.Duration) float64 { return round(d.Seconds() * 1000) }
 
-// round keeps three decimals.
+// round rounds v to three decimal places.
 func round(v float64) float64 { return math.Round(v*1000) / 1000 }
 
-// warnings lists what a reader must know to interpret the result.
+// warnings returns the caveats needed to interpret the result.
 func (r *run) warnings(result *Result) []string {
 	warnings := []string{}
 	warn := func(condition bool, format string, args ...any) {

@@ -44,7 +44,7 @@ type run struct {
 	existing   bool  // a named queue existed before the run
 	publishers []*publisher
 	consumers  []*consumer
-	start, end time.Duration // start has the value never until the clients are ready
+	start, end time.Duration // start equals the constant "never" until the clients are ready
 	cpu        time.Duration // used between start and end
 
 	stats         stats
@@ -113,7 +113,7 @@ func (r *run) execute(ctx context.Context) (*Result, error) {
 		return nil, errors.Join(err, cleanupErr)
 	}
 	if interrupted && r.cfg.Duration == 0 && r.cfg.Count == 0 {
-		err = nil // the only way to end an unlimited run
+		err = nil // an interrupt is the normal way to end an unlimited run
 	}
 	result := r.result()
 	err = errors.Join(err, result.Messages.rejected(), cleanupErr)
@@ -162,7 +162,7 @@ func (r *run) connectClients(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// connectClient connects client number i. The publishers come first, and the endpoints take turns.
+// connectClient connects client i. Publishers are numbered before consumers, and endpoints are assigned round-robin.
 func (r *run) connectClient(ctx context.Context, i int) error {
 	e, consumerIndex := r.endpoints[i%len(r.endpoints)], i-r.cfg.Publishers
 	name := fmt.Sprintf("publisher %d", i+1)
@@ -222,8 +222,8 @@ func (r *run) begin() {
 	}
 }
 
-// closeClients closes all connections. The broker never answers acknowledgements or unconfirmed
-// publishes, so after a complete run, only a clean close shows that the last ones have arrived.
+// closeClients closes all connections. The broker does not reply to acks, or to publishes without confirms, so only a clean
+// close proves that it received the last of them in a completed run.
 func (r *run) closeClients(complete bool) error {
 	var closing sync.WaitGroup
 	var firstErr atomic.Pointer[error]

@@ -89,8 +89,8 @@ func (f *fixture) stall(at, duration time.Duration) {
 	f.after(at+duration, func() { f.network.Resume("node1") })
 }
 
-// A synchronous publisher has only one message in flight during a stall. The 399 others that were due
-// in that time must count too.
+// A synchronous publisher has only one message in flight during a stall. The latencies must also include the other 399
+// messages that were scheduled during the stall.
 func TestAStallDelaysEveryMessageThatWasDue(t *testing.T) {
 	simulate(t, func(f *fixture) {
 		f.cfg.Rate, f.cfg.ConfirmWindow = 100, 1

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// never is later than any time of a run. A run's times are durations since its creation.
+// never is a time later than any event in a run. All times are durations since the run was created.
 const never = time.Duration(math.MaxInt64)
 
 // counter counts messages.
@@ -23,7 +23,7 @@ type latencies struct {
 
 // stats holds the measurements of all clients of a run. It is safe for concurrent use.
 type stats struct {
-	from, until atomic.Int64 // the measured period; both have the value never until the run starts
+	from, until atomic.Int64 // the measured period; both equal the constant "never" before the run starts
 
 	sent, confirmed, consumed counter
 	written                   atomic.Int64 // sent messages whose write has returned
@@ -34,7 +34,7 @@ type stats struct {
 
 	sendDelay, confirmLatency, endToEndLatency latencies
 
-	blockedNow, blockedTotal atomic.Int64 // connections; connection.blocked notifications
+	blockedNow, blockedTotal atomic.Int64 // currently blocked connections; total connection.blocked notifications
 	blockedReason            atomic.Pointer[string]
 }
 
@@ -58,8 +58,8 @@ func (s *stats) count(c *counter, n int64, now time.Duration) {
 	c.total.Add(n)
 }
 
-// observe records the latency of a message. The time at which the message was due decides whether
-// it is measured, so a slow message counts even if it completes after the deadline.
+// observe records the latency of a message. A message belongs to the measured period if its scheduled send time does, so a
+// slow message counts even if it completes after the deadline.
 func (s *stats) observe(l *latencies, due, now time.Duration) {
 	if int64(due) < s.from.Load() {
 		l.warmup.add(now - due)
@@ -68,8 +68,8 @@ func (s *stats) observe(l *latencies, due, now time.Duration) {
 	}
 }
 
-// observeWaiting records n messages that never completed, with the time they had waited by now.
-// The newest was due at the given time, and the others at intervals of step nanoseconds before it.
+// observeWaiting records the latency so far of n messages that never completed. The last of them was scheduled at time
+// newest, and the earlier messages were spaced step nanoseconds apart.
 func (s *stats) observeWaiting(l *latencies, n int64, newest time.Duration, step float64, now time.Duration) {
 	from, _ := s.period()
 	if newest < from {

@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// pollInterval is how often the run checks whether it is complete or stalled. It does not affect the
-// measurements, for which the clients record the times themselves.
+// pollInterval is how often the run checks whether it is complete or stalled. It does not affect the measurements, because
+// the clients record their own timestamps.
 const pollInterval = 50 * time.Millisecond
 
-// poll calls check until it reports that it is done, a client fails or ctx ends.
+// poll calls the check function repeatedly until it returns true, a client fails or ctx is canceled.
 func (r *run) poll(ctx context.Context, check func(now time.Duration) (done bool, err error)) error {
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
@@ -70,7 +70,7 @@ func (r *run) supervise(ctx context.Context) error {
 		if r.cfg.Publishers == 0 {
 			return now >= deadline || r.countReached(), nil
 		}
-		finished := r.publishing.Load() == 0 // read first, so that no message is sent after the next line
+		finished := r.publishing.Load() == 0 // load this first: if true, the sent count read below is final
 		if r.unacknowledged() == 0 && !r.awaitingDeliveries() {
 			progress.since = now
 			return finished && (now >= deadline || r.countReached()), nil
@@ -83,7 +83,7 @@ func (r *run) supervise(ctx context.Context) error {
 			return false, nil
 		}
 		if len(r.cfg.QueueNames) > 0 && r.unacknowledged() == 0 && s.blockedNow.Load() == 0 {
-			// Other consumers may share a named queue, so missing deliveries are only reported.
+			// Missing deliveries are reported but are not an error, because other consumers may share a named queue.
 			return finished && (now >= deadline || r.countReached()), nil
 		}
 		return false, r.stalled()
@@ -102,7 +102,7 @@ func (r *run) countReached() bool {
 	return r.stats.sent.total.Load() >= r.cfg.Count*int64(r.cfg.Publishers)
 }
 
-// unacknowledged returns how many messages wait for a confirm or, without confirms, for their write.
+// unacknowledged returns the number of unconfirmed messages or, if confirms are off, of messages still being written.
 func (r *run) unacknowledged() int64 {
 	if r.cfg.ConfirmWindow > 0 {
 		return r.stats.unconfirmed()
@@ -130,8 +130,8 @@ func (r *run) undelivered() int64 {
 	return max(r.accepted()-received, 0)
 }
 
-// awaitingDeliveries reports whether the consumers should keep going. The second condition ends the
-// wait on a named queue where other applications publish and consume all the time.
+// awaitingDeliveries reports whether the consumers should keep running. The second condition prevents an endless wait on a
+// named queue with continuous traffic from other applications.
 func (r *run) awaitingDeliveries() bool {
 	return r.undelivered() > 0 && r.stats.consumed.total.Load() < r.backlog+r.accepted()
 }

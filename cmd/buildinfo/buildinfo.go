@@ -6,8 +6,8 @@ import "runtime/debug"
 // unknown is the version of a build that has neither a linker flag nor version control information.
 const unknown = "dev"
 
-// Version returns linked, the version that the linker set. Without one it returns the module version
-// that the go command recorded, as `go install` and a build in a Git checkout do.
+// Version returns its argument, the version set at link time. If no version was set, it falls back to the module version
+// recorded by `go install` or by a build in a Git checkout.
 func Version(linked string) string {
 	info, _ := debug.ReadBuildInfo()
 	return version(linked, info)

@@ -45,7 +45,7 @@ func Nearest(key string, patterns []string) (nearest string) {
 	return nearest
 }
 
-// like fills the wildcards of a pattern with the corresponding words.
+// like replaces each wildcard in pattern with the word at the same position in words.
 func like(pattern string, words []string) string {
 	if !strings.Contains(pattern, "$") {
 		return pattern

@@ -55,8 +55,8 @@ const (
 	blank     = " \t\u00a0" // text copied from a web page has no-break spaces
 )
 
-// ValueInFile decodes a file that holds the value of a key. The cluster secret is used byte for byte:
-// it may be binary, and nodes of all releases must derive the same keys from the same file.
+// ValueInFile decodes the contents of a file that holds a setting's value. The cluster secret is returned unchanged, because
+// it may be binary and all releases must derive the same cryptographic keys from the same file.
 func ValueInFile(key string, file []byte) string {
 	if key == "secret" {
 		return string(file)

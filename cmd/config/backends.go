@@ -110,7 +110,7 @@ func steps(s string) (list []node.Step, err error) {
 	return list, nil
 }
 
-// either combines a backend's authn and authz keys. A backend given for only one role has both, as in RabbitMQ.
+// either combines a pair of authn and authz keys. If only one is set, that backend serves both roles, as in RabbitMQ.
 func either(found []conf.Setting) string {
 	authn, authz := "", ""
 	for _, s := range found {

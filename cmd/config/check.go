@@ -88,7 +88,7 @@ func (s *Settings) checkDefinitions() error {
 	case s.definitions == "":
 		return nil
 	case isURL(s.definitions):
-		if u, err := url.Parse(s.definitions); err != nil || u.Host == "" { // the error would repeat a password
+		if u, err := url.Parse(s.definitions); err != nil || u.Host == "" { // err is not reported, because it could contain a password
 			return errors.New("definitions: invalid URL; use the form https://host/path")
 		}
 		if _, err := s.definitionsTLS.Config(); err != nil {
@@ -159,7 +159,7 @@ func creatable(name string) error {
 	if err == nil {
 		return errors.Join(probe.Close(), os.Remove(probe.Name()))
 	}
-	if _, missing := os.Stat(parent); missing != nil { // writableDir has checked that it can be created
+	if _, missing := os.Stat(parent); missing != nil { // writableDir has checked that parent can be created
 		return nil
 	}
 	return fmt.Errorf("%s: %w", parent, errors.Unwrap(err))

@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 )
 
-// isolated keeps a node on loopback, alone and in its own directories, and prevents failures under load.
-// TestCheckRefuses covers these settings.
+// isolated holds the flags that confine a test node to loopback, a single-node cluster and its own directories, and
+// that prevent timeouts on a busy machine. TestCheckRefuses covers these settings.
 var isolated = map[string]string{
 	"name": "n", "listen": "127.0.0.1:0", "gossip": "127.0.0.1:0", "peer": "127.0.0.1:0", "management": "127.0.0.1:0", "metrics": "127.0.0.1:0",
 	"tls-listen": "none", "management-tls": "none", "metrics-tls": "none", "advertise": "", "seeds": "", "expect": "1",
@@ -25,7 +25,7 @@ var isolated = map[string]string{
 	"traces": "", "log-syslog": "false", "stall-timeout": "10m", "data": "data", "pid-file": "", "log-dir": "", "log-file": "",
 }
 
-// trial is a set of flags, and of lines for the settings that have no flag.
+// trial is one test configuration: flags, plus configuration file lines for the settings that have no flag.
 type trial struct{ flags, lines map[string]string }
 
 func (c trial) check() (*Settings, error) {
@@ -43,7 +43,7 @@ func (c trial) check() (*Settings, error) {
 	return s, s.Check()
 }
 
-// Each value is given to every setting for which Check accepts it. One node then starts with all of them.
+// For each test value, every setting for which Check accepts the value is set to it, and a node must then start.
 func TestANodeStartsWithEveryValueThatCheckAccepts(t *testing.T) {
 	for _, value := range []string{"", "0", "1", "65536", "2147483647", "9223372036854775807", "infinity", "1ns", "true", "none", "/a {b}/(", strings.Repeat("x", 300)} {
 		t.Run(value[:min(len(value), 20)], func(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// warnOfCleartext warns about every authentication service that is configured without TLS on another machine.
+// warnOfCleartext warns about every remote authentication service that would be contacted without TLS.
 func (s *Settings) warnOfCleartext() {
 	a := &s.Node.Auth
 	const keys, logins = "replace the signing keys and log in as any user", "read passwords and log in as any user"
@@ -41,14 +41,14 @@ func (s *Settings) warnOfCleartext() {
 	}
 }
 
-// warnOfPlainHTTP names only the host, because the rest of an address can contain a password.
+// warnOfPlainHTTP warns about a URL without TLS. It prints only the host, because the URL can contain a password.
 func (s *Settings) warnOfPlainHTTP(key, address, risk string) {
 	if u, err := url.Parse(address); err == nil && auth.IsCleartext(u) {
 		s.warn("INSECURE: %s uses plain HTTP to http://%s, so an attacker on the network can %s; use https", key, s.unlessEncrypted(u.Host), risk)
 	}
 }
 
-// unlessEncrypted masks a text that is part of an encrypted value.
+// unlessEncrypted returns text, or a mask if text occurs in a value that was encrypted in the configuration.
 func (s *Settings) unlessEncrypted(text string) string {
 	if slices.ContainsFunc(s.table, func(row *Setting) bool { return row.encrypted && strings.Contains(row.Value.String(), text) }) {
 		return masked

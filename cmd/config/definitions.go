@@ -75,10 +75,10 @@ func readDefinitions(where string, over tlsfiles.Client, from conf.Sources) func
 	}
 }
 
-// localDefinitions reads a file or the files of a directory. Unlike RabbitMQ, it skips files that are clearly not
-// definitions. If the directory has *.json files, it also skips files with other extensions, which may be backups that
-// would bring back deleted users. Unreadable or malformed files that are not *.json are then skipped too. ignored gives
-// the reasons.
+// localDefinitions reads a definitions file or directory. Unlike RabbitMQ, it skips files that are clearly not
+// definitions. If the directory has *.json files, it also skips files with other extensions (they may be backups that
+// would restore deleted users) and extensionless files that are unreadable or malformed. The ignored result explains
+// why each file of these two kinds was skipped.
 func localDefinitions(where string, from conf.Sources) (files []node.Definitions, ignored []error, err error) {
 	names, err := find(where, from, "", "/*")
 	if err != nil {
@@ -116,7 +116,7 @@ func localDefinitions(where string, from conf.Sources) (files []node.Definitions
 	return files, ignored, nil
 }
 
-// inDirectory reports whether the path `where` is a file's directory, or a pattern that matches the directory.
+// inDirectory reports whether the path or glob pattern `where` matches the directory that contains the named file.
 func inDirectory(where, name string) bool {
 	where, dir := filepath.Clean(where), filepath.Dir(name)
 	matches, err := filepath.Match(where, dir)

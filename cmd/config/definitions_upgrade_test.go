@@ -13,7 +13,7 @@ func warned(s *Settings, text string) bool {
 	return slices.ContainsFunc(s.Warnings, func(w string) bool { return strings.Contains(w, text) })
 }
 
-// The first release read only the *.json files of a directory, so its other files must not stop a node.
+// The first release read only a directory's *.json files, so other files there must not prevent startup now.
 func TestOtherFilesBesideDefinitionsDoNotStopANode(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "definitions")
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -57,7 +57,7 @@ func TestOtherFilesBesideDefinitionsDoNotStopANode(t *testing.T) {
 	}
 }
 
-// The first release imported such files, and a node does not import an unchanged file again.
+// The first release accepted files with invalid Unicode, and an existing node does not reimport an unchanged file.
 func TestDefinitionsWithInvalidUnicodeStopOnlyANewNode(t *testing.T) {
 	for text, importable := range map[string]bool{"{\"x\": \"caf\xe9\"}": true, "\ufeff" + `{"x": "\ud800"}`: true, "{": false, "[]": false} {
 		data := t.TempDir()

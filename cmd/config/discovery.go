@@ -8,11 +8,11 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
-// namedInFiles lists the peer discovery backends for which the configuration names all nodes, which also gives their
-// number.
+// namedInFiles lists the peer discovery backends that take a static node list from the configuration. That list also
+// determines the cluster size.
 const namedInFiles = "classic_config classic config rabbit_peer_discovery_classic_config"
 
-// discovery returns the line that selects or implies external peer discovery. Its key is empty if there is none.
+// discovery returns the line that selects or implies external peer discovery, or else a Setting with an empty key.
 func discovery(settings []conf.Setting) (asked conf.Setting) {
 	for _, line := range settings {
 		switch line.Key {
@@ -35,7 +35,7 @@ func (s *Settings) findsPods() bool {
 	return slices.Contains(strings.Fields(inKubernetes), s.discovery.Value)
 }
 
-// checkDiscovery rejects discovery settings with which each node would form its own cluster or wait forever.
+// checkDiscovery rejects discovery settings that would make each node form its own cluster or wait forever.
 func (s *Settings) checkDiscovery() error {
 	var lacks string
 	switch {
@@ -51,8 +51,8 @@ func (s *Settings) checkDiscovery() error {
 	return fmt.Errorf("%s: %s = %s needs %s", s.discovery.Place(), s.discovery.Key, s.discovery.Value, lacks)
 }
 
-// joins forbids a node with seeds but no expected cluster size to bootstrap. Otherwise it would form a separate cluster
-// if the seeds were unreachable at startup.
+// joins makes a node join-only if it has seeds but no expected cluster size. Otherwise the node would bootstrap a
+// separate cluster if the seeds were unreachable at startup.
 func (s *Settings) joins() {
 	if len(s.Node.Seeds) > 0 && !s.isSet("expect") {
 		s.Node.Expect = 0

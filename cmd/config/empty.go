@@ -2,7 +2,7 @@ package config
 
 import "slices"
 
-// neverEmpty are the flags of settings for which an empty value has no meaning, so the default applies.
+// neverEmpty lists the settings, by flag name, that fall back to their default when set to an empty value.
 var neverEmpty = []string{"default-user", "default-vhost", "product", "product-version", "cluster-name", "auth-ldap-user-dn"}
 
 // completeEmpty handles values that were set to the empty string although their default is not empty.

@@ -29,7 +29,7 @@ func (s *Settings) decoder() []Setting {
 	}
 }
 
-// nameOf parses one of a list of names that is too long to show in a flag's help.
+// nameOf parses a value that must be one of names. It is for lists that are too long to show in a flag's help.
 func nameOf(to *string, names []string) *value[string] {
 	choices := make([]choice[string], len(names))
 	for i, name := range names {
@@ -79,7 +79,7 @@ func (s *Settings) decryptLine(line conf.Setting) (encrypted.Term, error) {
 	return s.key.Decrypt(line.Value)
 }
 
-// conceal marks the settings that use key as secret, and reports whether there are any.
+// conceal marks every setting that reads the given key as secret, and reports whether there are any.
 func (s *Settings) conceal(key string) (some bool) {
 	for _, row := range s.table {
 		if row.reads(key) {

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
-// implied lists RabbitMQ keys with the values that describe what Warren does anyway.
+// implied maps RabbitMQ keys to the values that match Warren's fixed behavior.
 var implied = map[string]string{
 	"definitions.import_backend":               "https http local local_filesystem",
 	"definitions.skip_if_unchanged":            "true",
@@ -30,7 +30,7 @@ var implied = map[string]string{
 	"log.console.use_colors":                   "false off",
 }
 
-// noEffectReasons explains why some RabbitMQ keys that an operator may rely on have no effect.
+// noEffectReasons explains why a RabbitMQ key is ignored. It covers keys that operators may rely on.
 var noEffectReasons = map[string]string{
 	"ranch_connection_max":         "use max_connections, which refuses connections above the limit instead of making them wait",
 	"tcp_listen_options.nodelay":   "TCP_NODELAY is always enabled",
@@ -74,8 +74,8 @@ func isListenerTLSKey(key, name string) bool {
 	return slices.ContainsFunc(overTLS, func(prefix string) bool { return conf.Matches(prefix+"."+name, key) })
 }
 
-// skipUnsupported reports whether a line holds a value that RabbitMQ supports and Warren does not, and warns about it. The
-// other items of the same list still apply.
+// skipUnsupported reports whether a line has a value that only RabbitMQ supports, and warns if so. If the line is one
+// item of a list, the other items still apply.
 func (s *Settings) skipUnsupported(line conf.Setting) bool {
 	var why error
 	switch {

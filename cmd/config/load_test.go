@@ -543,8 +543,8 @@ func TestNoTwoSettingsShareAName(t *testing.T) {
 	}
 }
 
-// The files in testdata separate the settings that take effect from those that do not. Move a setting when that
-// changes.
+// testdata/rabbitmq.conf has the settings that take effect, and testdata/idle.conf has the ignored ones. Move a
+// setting to the other file when its support changes.
 func TestRabbitMQsDocumentedSettingsAreAccepted(t *testing.T) {
 	for file, counts := range map[string]bool{"testdata/rabbitmq.conf": true, "testdata/idle.conf": false} {
 		text, err := os.ReadFile(file)
@@ -609,7 +609,7 @@ func TestVariablesWithoutEffectCauseAWarning(t *testing.T) {
 	m := machine{environment: map[string]string{
 		"RABBITMQ_ADVANCED_CONFIG_FILE": "/a.config", "RABBITMQ_CONF_ENV_FILE": "/e", "RABBITMQ_MOTD_FILE": "/m", "RABBITMQ_MANAGEMENT_SSL_KEYFILE": "/k", "RABBITMQ_USE_LONGNAME": "",
 		"RABBITMQ_DIST_PORT": "25672", "RABBITMQ_FEATURE_FLAGS": "f", "RABBITMQ_QUORUM_DIR": "/q",
-		"RABBITMQ_SERVICE_HOST": "10.0.0.1", // Kubernetes sets it for a service of that name
+		"RABBITMQ_SERVICE_HOST": "10.0.0.1", // Kubernetes sets it for a Service named rabbitmq
 	}}
 	s, err := m.load()
 	if err != nil {

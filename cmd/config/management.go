@@ -125,7 +125,7 @@ func withPrefix(prefix string, lines []conf.Setting) (found []conf.Setting) {
 	return found
 }
 
-// portAndIP combines the .ip and .port keys into one address. usual is the default port.
+// portAndIP combines the .ip and .port keys into one address. The argument is the default port.
 func portAndIP(usual string) func([]conf.Setting) string {
 	return func(found []conf.Setting) string {
 		var ip, port string

@@ -74,7 +74,7 @@ func TestDeprecatedNamesStillWork(t *testing.T) {
 	}
 }
 
-// Each description is a complete text that starts with a capital letter and ends with a period.
+// Each setting's description must start with a capital letter and end with a period.
 func TestDescriptionsAreSentences(t *testing.T) {
 	topics := Topics()
 	for _, part := range New().parts() {

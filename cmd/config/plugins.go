@@ -34,8 +34,8 @@ func pluginOf(key string) string {
 	return ""
 }
 
-// fromPluginLines applies the lines that configure optional plugins, and returns the other lines. An error in such a line
-// keeps only its plugin from starting, because earlier releases started with any value for these keys.
+// fromPluginLines applies the lines that configure optional plugins, and returns the other lines. An invalid line
+// stops only that plugin and not the node, because earlier releases accepted any value for these keys.
 func (s *Settings) fromPluginLines(rows table, lines []conf.Setting) (others []conf.Setting) {
 	byPlugin := make(map[string][]conf.Setting)
 	for _, line := range lines {
@@ -57,8 +57,8 @@ func (s *Settings) fromPluginLines(rows table, lines []conf.Setting) (others []c
 	return others
 }
 
-// keepInvalidListeners stores unparsable listener addresses verbatim. Their plugin then counts as enabled, so its
-// failure is reported instead of silently leaving the protocol off.
+// keepInvalidListeners stores unparsable listener addresses verbatim. The plugin then counts as enabled and reports
+// an error, so the protocol is not silently left off.
 func (t table) keepInvalidListeners(lines []conf.Setting) {
 	for _, row := range t {
 		v, isText := row.Value.(*value[string])
@@ -72,8 +72,8 @@ func (t table) keepInvalidListeners(lines []conf.Setting) {
 	}
 }
 
-// fromRabbitMQsPlugins reads RabbitMQ's list of enabled plugins. RabbitMQ's environment variables override the key
-// enabled_plugins. The file at RabbitMQ's default path does not.
+// fromRabbitMQsPlugins reads RabbitMQ's list of enabled plugins. The order of precedence is: RabbitMQ's environment
+// variables, the enabled_plugins key, the file at RabbitMQ's default path.
 func (s *Settings) fromRabbitMQsPlugins(from conf.Sources) error {
 	const listVariable, fileVariable = "RABBITMQ_ENABLED_PLUGINS", "RABBITMQ_ENABLED_PLUGINS_FILE"
 	row := s.row("enabled-plugins")
@@ -108,7 +108,7 @@ func (s *Settings) fromRabbitMQsPlugins(from conf.Sources) error {
 	return nil
 }
 
-// completePlugins keeps the optional plugins of enabled_plugins, and reports the names that Warren lacks.
+// completePlugins enables the optional plugins listed in enabled_plugins, and reports unsupported or unknown ones.
 func (s *Settings) completePlugins() (errs error) {
 	origin, unsupported := s.origins()["enabled-plugins"], management.UnsupportedPlugins()
 	s.Node.Protocols.Plugins = nil
@@ -132,8 +132,8 @@ func (s *Settings) completePlugins() (errs error) {
 	return errs
 }
 
-// CheckPlugins reports the errors in protocols that a configuration file enables. The server logs these errors and
-// starts without the protocol. Errors in the settings of disabled protocols are added to the warnings.
+// CheckPlugins reports invalid settings of the protocols enabled in a configuration file. The server logs these errors
+// and starts without the affected protocol. Invalid settings of disabled protocols only produce warnings.
 func (s *Settings) CheckPlugins() error {
 	enabled, disabled := s.Node.CheckPlugins()
 	if disabled != nil {

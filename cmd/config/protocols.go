@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node"
 )
 
-// keyed derives missing flag names from each row's single key, with hyphens as separators.
+// keyed gives each row without a flag name one derived from the row's key, with hyphens as separators.
 func keyed(rows ...Setting) []Setting {
 	for i := range rows {
 		if rows[i].Flag == "" {
@@ -132,7 +132,7 @@ func (s *Settings) mqtt() []Setting {
 	)...)
 }
 
-// webSocket returns the settings that all protocols share over WebSocket.
+// webSocket returns the WebSocket settings that are common to all protocols.
 func (s *Settings) webSocket() []Setting {
 	p := &s.Node.Protocols
 	return []Setting{
@@ -163,7 +163,7 @@ func (s *Settings) webMQTT() []Setting {
 	return webListeners("MQTT", "15675", "15676", &p.WebMQTT, &p.MQTTSettings.MaxWebConnections, "")
 }
 
-// webListeners returns the settings of a protocol over WebSocket. oldKeys are more keys for the port.
+// webListeners returns a protocol's WebSocket listener settings. oldKeys lists legacy keys for the port.
 func webListeners(protocol, port, tlsPort string, w *node.WebListeners, limit *int, oldKeys string) []Setting {
 	p, name := "web_"+strings.ToLower(protocol), "Web "+protocol
 	flag := flagOf(p)
@@ -196,7 +196,7 @@ func webListeners(protocol, port, tlsPort string, w *node.WebListeners, limit *i
 	))
 }
 
-// listenerAddress reads an address from the keys listener, ip and port. ip and port override the parts of listener.
+// listenerAddress builds an address from the .listener key. The .ip and .port keys override its host and port.
 func listenerAddress(defaultPort string) func([]conf.Setting) string {
 	return func(found []conf.Setting) string {
 		i := slices.IndexFunc(found, func(s conf.Setting) bool { return last(s.Key) == "listener" })
@@ -212,7 +212,7 @@ func listenerAddress(defaultPort string) func([]conf.Setting) string {
 	}
 }
 
-// origins reads a list of web origins. As in RabbitMQ, none is an empty list.
+// origins parses a list of web origins. As in RabbitMQ, "none" means an empty list.
 func origins(to *[]string) *value[[]string] {
 	return parsed(to, "list", func(s string) ([]string, error) {
 		if s == "" || s == "none" {

@@ -79,7 +79,7 @@ func TestProtocolKeys(t *testing.T) {
 	}
 }
 
-// The first release started with any value for these keys. None may stop the node now, and none may go unnoticed.
+// The first release accepted any value for these keys, so no value may prevent startup or be silently ignored.
 func TestEveryProtocolKeyIsReadOrReported(t *testing.T) {
 	for _, pattern := range conf.RabbitMQ() {
 		if pluginOf(pattern) == "" {

@@ -17,7 +17,7 @@ const samplesMax = 1000
 // ages maps RabbitMQ's names of retention periods to seconds.
 var ages = map[string]string{"minute": "60", "hour": "3600", "day": "86400"}
 
-// spans combines keys that end with a retention period and have the sampling interval as their value.
+// spans combines lines of the form "<prefix>.<retention period> = <sampling interval>" into one value.
 func spans(found []conf.Setting) string {
 	list := make([]string, len(found))
 	for i, s := range found {

@@ -19,7 +19,7 @@ const (
 // globalPrefix returns the prefix of the global keys that correspond to a section prefix.
 func globalPrefix(prefix string) string { return prefix[:strings.IndexByte(prefix, '.')+1] }
 
-// keysIn returns the per-section form of the rows' keys, for those that RabbitMQ accepts in a section.
+// keysIn returns the per-section form of the rows' keys, omitting keys that RabbitMQ does not accept in a section.
 func keysIn(prefix string, rows []Setting) string {
 	var keys []string
 	for _, row := range rows {
@@ -32,7 +32,7 @@ func keysIn(prefix string, rows []Setting) string {
 	return strings.Join(keys, " ")
 }
 
-// listed parses the text that the function lines returns.
+// listed parses text in configuration file syntax. It is the inverse of lines().
 func listed(text string) ([]conf.Setting, error) { return conf.Parse("", []byte(text)) }
 
 // entry holds the settings of one named section.

@@ -31,10 +31,10 @@ func (s *Setting) reads(key string) bool {
 
 // Setting describes one configuration option.
 type Setting struct {
-	// Keys are key patterns, separated by spaces, with RabbitMQ's names where they exist. The first
-	// key that is set applies. Without Keys, the key is the flag's name with _ for -.
+	// Keys lists space-separated key patterns, using RabbitMQ's names where they exist. The first key
+	// that is set applies. If Keys is empty, the key is the flag name with "-" replaced by "_".
 	Keys string
-	Flag string // "": the setting exists only in files
+	Flag string // empty if the setting can be set only in files
 	// OldFlag is a deprecated, undocumented flag name. It still works, as do the variable and the key derived from it.
 	// Flag takes precedence.
 	OldFlag string
@@ -111,7 +111,7 @@ func last(key string) string {
 	return words[len(words)-1]
 }
 
-// items combines a list of values. The value "none" replaces the list, as in "listeners.tcp = none".
+// items joins the lines' values with commas. It returns "none" if any value is "none", as in "listeners.tcp = none".
 func items(found []conf.Setting) string {
 	var list []string
 	for _, s := range found {

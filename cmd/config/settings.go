@@ -78,7 +78,7 @@ func New() *Settings {
 	for _, row := range s.table {
 		row.source = "default"
 		if err := row.Value.Set(row.Default); err != nil {
-			panic(row.Key() + ": invalid default: " + err.Error()) // New is called by every test
+			panic(row.Key() + ": invalid default: " + err.Error()) // every test calls New, so tests catch this
 		}
 	}
 	return s
@@ -355,7 +355,7 @@ func verify(found []conf.Setting) string {
 		case last(s.Key) == "verify" && s.Value == "verify_peer":
 			how = "peer"
 		case last(s.Key) == "verify" && s.Value != "verify_none":
-			return s.Value // invalid, and reported as such
+			return s.Value // passed through so that the parser rejects it
 		case s.Value == "true" && how == "peer":
 			how = "require"
 		}
@@ -390,7 +390,7 @@ func expect(found []conf.Setting) string {
 	return found[0].Value
 }
 
-// diskFree returns the free disk limit. A decimal point marks a multiple of the memory size.
+// diskFree returns the free disk limit. A value with a decimal point is a multiple of the memory size.
 func diskFree(found []conf.Setting) string {
 	s := found[0]
 	if strings.HasSuffix(s.Key, ".relative") && !strings.Contains(s.Value, ".") {

@@ -29,8 +29,8 @@ func (s *Settings) Show(w io.Writer) error {
 // passwords matches the password in a URL.
 var passwords = regexp.MustCompile(`(://[^/@:\s]*:)[^/@\s]*@`)
 
-// Effective lists the effective settings, with secrets masked. A deprecated key follows its replacement,
-// because scripts may look for it.
+// Effective lists the effective settings, with secrets masked. Deprecated keys are also listed, each after its
+// replacement, because scripts may still look for them.
 func (s *Settings) Effective() (list []control.Setting) {
 	for _, row := range s.table {
 		e := control.Setting{Key: row.shownKey(), Value: passwords.ReplaceAllString(row.Value.String(), "${1}"+masked+"@"), From: row.source}

@@ -55,7 +55,7 @@ type loginOption struct {
 	disabled bool
 }
 
-// onlyOfLogin returns the settings of a sign-in option that have no global form.
+// onlyOfLogin returns the settings that can be set only per sign-in option, not globally.
 func onlyOfLogin(p *loginOption) []Setting {
 	return []Setting{{Keys: "management.id", Value: text(&p.Server)}, {Keys: "management.label", Value: text(&p.Label)},
 		{Keys: "management.disabled", Value: boolean(&p.disabled)}}

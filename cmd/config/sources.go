@@ -107,7 +107,7 @@ func (s *Settings) warnOfVolume(from conf.Sources) {
 	}
 }
 
-// configDirs returns the directories of the configuration files. A file in conf.d counts for the parent directory.
+// configDirs returns the directories of the configuration files. For a file in conf.d, it returns conf.d's parent.
 func (s *Settings) configDirs() (dirs []string) {
 	for _, file := range s.Files {
 		dirs = append(dirs, strings.TrimSuffix(filepath.Dir(file), "/conf.d"))
@@ -148,7 +148,7 @@ func named(name string, from conf.Sources) ([]string, error) {
 		return nil, fmt.Errorf("%s: the Erlang term format is not supported; use the rabbitmq.conf format", name)
 	}
 	found, err := find(name, from, "", ".conf", "/*.conf")
-	// RabbitMQ's directory has a shell script with the same extension.
+	// rabbitmq-env.conf is a shell script, despite its extension.
 	found = slices.DeleteFunc(found, func(file string) bool { return file != name && filepath.Base(file) == "rabbitmq-env.conf" })
 	if err == nil && len(found) == 0 {
 		err = fmt.Errorf("%s: no such file, or the directory contains no *.conf files", name)
@@ -156,8 +156,8 @@ func named(name string, from conf.Sources) ([]string, error) {
 	return found, err
 }
 
-// find returns the files that match name followed by the first suffix pattern that has matches.
-// The name is taken literally, and as a pattern only if that finds nothing.
+// find appends each suffix pattern to name in turn, and returns the files of the first one that matches.
+// It treats name as a literal path first, and as a glob pattern only if that finds nothing.
 func find(name string, from conf.Sources, suffixes ...string) ([]string, error) {
 	if name == "" {
 		return nil, nil

@@ -61,7 +61,7 @@ func tokenServer(o *oauth2.Server) []Setting {
 	}
 }
 
-// onlyOfServer returns the settings of a resource server that have no global form.
+// onlyOfServer returns the settings that can be set only per resource server, not globally.
 func onlyOfServer(o *oauth2.Server) []Setting {
 	return []Setting{{Keys: "auth_oauth2.id", Value: text(&o.ID)}, {Keys: "auth_oauth2.oauth_provider_id", Value: text(&o.Provider)}}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/cmd/conf"
 )
 
-// recordLookups returns sources that add the name of each variable that is read to used.
+// recordLookups wraps the sources so that every environment variable lookup is recorded in the used map.
 func recordLookups(from conf.Sources, used map[string]bool) conf.Sources {
 	lookup := from.Environment
 	from.Environment = func(name string) (string, bool) {
@@ -66,8 +66,8 @@ func isServiceLink(name, value string) bool {
 	return serviceLinkName.MatchString(name) || (strings.HasSuffix(name, "_PORT") && serviceLinkURL.MatchString(value))
 }
 
-// replacements has advice for unused variables, keyed by the name prefix after RABBITMQ_. Most are Bitnami's. Warren
-// ignores these variables because they would change the name, secret or cluster of an existing node.
+// replacements has advice for unused variables, keyed by the name prefix after RABBITMQ_. Most come from Bitnami's
+// image. Warren ignores them because applying them would change the name, secret or cluster of an existing node.
 var replacements = []struct{ prefixes, advice string }{
 	{"CLUSTER_NODE_NAME NODE_TYPE", "to join a cluster, set WARREN_SEEDS to the hosts of the other nodes and WARREN_SECRET to the same secret on all nodes"},
 	{"ERL_COOKIE", "use WARREN_SECRET"},

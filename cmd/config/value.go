@@ -121,8 +121,8 @@ func binarySize[T integer](to *T) *value[T] {
 	return v
 }
 
-// forever stands for an unlimited duration. It also caps values, because files can hold more milliseconds than a
-// time.Duration can.
+// forever stands for an unlimited duration. It also caps parsed values, because a millisecond count in a file can
+// overflow time.Duration.
 const forever = 100 * 365 * 24 * time.Hour
 
 // duration parses a duration such as 30s or 7d. A bare number is a multiple of unit, as in RabbitMQ.
@@ -261,7 +261,7 @@ func boolean(to *bool) *value[bool] {
 	return v
 }
 
-// negated is a boolean whose field means the opposite.
+// negated parses a boolean and stores its negation.
 func negated(to *bool) *value[bool] {
 	v := boolean(to)
 	parse := v.parse
@@ -294,7 +294,7 @@ func channels(to *uint16) *value[uint16] {
 	return v
 }
 
-// addresses parses comma-separated addresses. For "none", it stores the value of nowhere.
+// addresses parses comma-separated addresses. For "none", it stores the nowhere argument.
 func addresses(to *string, nowhere string) *value[string] {
 	one := address(new(string)).parse
 	return &value[string]{to: to, kind: "addresses", parse: func(s string) (string, error) {

@@ -46,7 +46,7 @@ type keyGroup struct {
 	values map[string]string // by the last word of the key
 }
 
-// keyGroups parses lines whose keys end in a name and a field, and converts each name's group with read.
+// keyGroups groups keys of the form <prefix>.<name>.<field> by name, and converts each group by calling read.
 func keyGroups[T any](to *[]T, read func(keyGroup) (T, error)) *value[[]T] {
 	return &value[[]T]{to: to, kind: "lines", parse: func(text string) (list []T, err error) {
 		settings, err := conf.Parse("", []byte(text))
@@ -76,7 +76,7 @@ func keyGroups[T any](to *[]T, read func(keyGroup) (T, error)) *value[[]T] {
 	}}
 }
 
-// pattern compiles the group's value for word. It returns nil if the value is not set.
+// pattern compiles the value of the group's key that ends in the given word. It returns nil if that key is not set.
 func (t keyGroup) pattern(word string) (*pattern.Pattern, error) {
 	text, ok := t.values[word]
 	if !ok {

@@ -38,13 +38,13 @@ type Client struct {
 	user     *url.Userinfo
 	http     http.Client
 
-	// Dry, if set, receives every request that could change something. The request is not sent.
+	// Dry, if set, enables dry-run mode: mutating requests are passed to it instead of being sent.
 	Dry func(method, path string)
 	// Warn, if set, receives the warnings that the node attaches to a response.
 	Warn func(text string)
 }
 
-// NewClient makes a client of the node that runs on the data directory dir of this machine.
+// NewClient returns a client for the local node whose data directory is dir.
 func NewClient(dir string) *Client {
 	return &Client{location: dir, base: localBase, http: http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
@@ -159,7 +159,7 @@ func (c *Client) Send(ctx context.Context, method, path string, v any) error {
 	return err
 }
 
-// Delete sends a DELETE request. Clients that it disconnects receive reason, unless that is empty.
+// Delete sends a DELETE request. A non-empty reason is passed on to any clients that the request disconnects.
 func (c *Client) Delete(ctx context.Context, path, reason string) error {
 	header := http.Header{}
 	if reason != "" {
@@ -201,7 +201,7 @@ func (c *Client) exchange(ctx context.Context, method, path string, body io.Read
 	}
 	resp, err := c.http.Do(r)
 	if err != nil {
-		var addressed *url.Error // its text names a URL that the user did not give
+		var addressed *url.Error // this error's text contains a URL that the user did not specify
 		if errors.As(err, &addressed) {
 			err = addressed.Err
 		}

@@ -52,7 +52,7 @@ type Member struct {
 	Level   uint64 `json:"level"` // the highest level that the member supports
 }
 
-// Group is a queue group, as the node's replica knows it. Without a replica on the node, Term, Last, Applied and Level are 0.
+// Group is the node's view of a queue group. Term, Last, Applied and Level are 0 if the node has no replica.
 type Group struct {
 	ID        uint64   `json:"id"`
 	Leader    string   `json:"leader"`

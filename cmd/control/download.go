@@ -12,13 +12,13 @@ import (
 // refusalBytes is how much of an error response Download reads.
 const refusalBytes = 64 << 10
 
-// Download returns the body of a response while it is still arriving. The caller must close it.
+// Download returns the response body as a stream. The caller must close it.
 func (c *Client) Download(ctx context.Context, path string) (io.ReadCloser, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, c.base+path, nil)
 	if err != nil {
 		return nil, err
 	}
-	r.Header.Set("Accept-Encoding", "identity") // a proxy that compresses would limit the speed
+	r.Header.Set("Accept-Encoding", "identity") // compression by a proxy would slow the download
 	if c.user != nil {
 		r.SetBasicAuth(c.Login())
 	}

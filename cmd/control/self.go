@@ -52,8 +52,8 @@ type Setting struct {
 	From  string `json:"from"` // a file and its line, a variable, a flag, or default
 }
 
-// Renewal is the request body of /reset and /join. The response is empty if the node restarts, and is a
-// human-readable message if there is nothing to do.
+// Renewal is the request body of /reset and /join. The node either sends an empty response and restarts, or
+// responds with a message that explains why there is nothing to do.
 type Renewal struct {
 	Force bool   `json:"force,omitempty"` // applies only to a reset
 	Other string `json:"other,omitempty"` // a member of the cluster to join

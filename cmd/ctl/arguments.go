@@ -12,8 +12,8 @@ import (
 // storingVerbs are the name prefixes of the commands that send their arguments in a JSON body.
 var storingVerbs = []string{"add", "authenticate", "change", "declare", "move", "publish", "set", "update"}
 
-// checkUTF8 refuses arguments that JSON encoding would silently alter. Other commands take any bytes,
-// so that they can name files, and objects that the first release stored under such names.
+// checkUTF8 rejects invalid UTF-8 in arguments that are sent as JSON, which would silently alter them. Other commands
+// accept any bytes, because file names and object names stored by the first release may be invalid UTF-8.
 func (c *command) checkUTF8(flags *pflag.FlagSet, args []string) (err error) {
 	verb, _, _ := strings.Cut(c.name(), "_")
 	if !slices.Contains(storingVerbs, verb) {

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/atomicfile"
 )
 
-// syncEvery keeps the amount of unsynced data small. One large sync at the end could stall a node on the same disk.
+// syncEvery is the number of bytes between syncs. One large sync at the end could stall a node on the same disk.
 const syncEvery = 32 << 20
 
 var errFileExists = errors.New("it already exists; use --force to replace it")
@@ -20,7 +20,7 @@ type atomicFile struct {
 	path     string
 	replace  bool
 	unsynced int
-	synced   chan error // holds the result of the last background sync, unless one is running
+	synced   chan error // result of the last background sync; empty while a sync is running
 }
 
 func createAtomic(path string, replace bool) (*atomicFile, error) {
@@ -29,7 +29,7 @@ func createAtomic(path string, replace bool) (*atomicFile, error) {
 	}
 	temp, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*.tmp")
 	if e, ok := errors.AsType[*fs.PathError](err); ok {
-		return nil, e.Err // the temporary name would only confuse
+		return nil, e.Err // omit the temporary file name, which would confuse the user
 	} else if err != nil {
 		return nil, err
 	}
@@ -65,12 +65,12 @@ func (f *atomicFile) Write(p []byte) (int, error) {
 	return f.temp.Write(p)
 }
 
-// commit gives the file its name. It may be called once.
+// commit moves the file to its final path. It must be called at most once.
 func (f *atomicFile) commit() error {
 	if err := errors.Join(<-f.synced, f.temp.Sync(), f.temp.Close()); err != nil {
 		return err
 	}
-	// Unlike a rename, a link never replaces a file that has appeared meanwhile. Not all file systems have links.
+	// Prefer a hard link, which cannot overwrite a file created in the meantime. Not all file systems support links.
 	if f.replace || os.Link(f.temp.Name(), f.path) != nil {
 		if err := checkReplaceable(f.path, f.replace); err != nil {
 			return err

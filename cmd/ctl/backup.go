@@ -20,7 +20,7 @@ import (
 const (
 	// backupLogEvery is how often progress is reported if standard error is not a terminal.
 	backupLogEvery = 10 * time.Second
-	// omittedWarnings is how many omitted queues a backup names on standard error. --verify lists all.
+	// omittedWarnings limits how many omitted queues are listed on standard error. --verify lists all of them.
 	omittedWarnings = 10
 )
 
@@ -102,7 +102,7 @@ func (c *call) takeBackup(path string, query url.Values, force bool) (err error)
 	return c.printResult("Backed up "+backupTotals(s), backupJSON(s))
 }
 
-// downloadBackup copies a backup from the node to w, and verifies it on the way.
+// downloadBackup streams a backup from the node to w, verifying it during the copy.
 func (c *call) downloadBackup(request string, w io.Writer) (*backup.Summary, error) {
 	body, err := c.node.Download(c.ctx, request)
 	if r, ok := errors.AsType[*control.Refusal](err); ok && isMissing(err) {

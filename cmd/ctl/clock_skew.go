@@ -17,7 +17,7 @@ type nodeClock struct {
 // nodeClocks holds the clocks of the nodes that report one, by node name.
 type nodeClocks map[string]nodeClock
 
-// text is a paragraph of cluster_status. It is empty if no node reports its clock.
+// text returns the clock section of cluster_status, or "" if no node reports its clock.
 func (clocks nodeClocks) text() string {
 	if len(clocks) == 0 {
 		return ""

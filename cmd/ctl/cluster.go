@@ -165,7 +165,7 @@ func (s *clusterStatus) document() any {
 		Flags        []row                       `json:"feature_flags"`
 		Tolerance    *failureTolerance           `json:"failure_tolerance,omitempty"`
 		Clocks       nodeClocks                  `json:"clocks,omitempty"`
-		KnownLevel   uint64                      `json:"known_level,omitempty"` // the standard name of Status.Known
+		KnownLevel   uint64                      `json:"known_level,omitempty"` // Status.Known under its current JSON name
 	}{
 		Status: s.control, ClusterName: s.ClusterName, ClusterTags: s.ClusterTags, DiskNodes: []string{},
 		RAMNodes: []string{}, RunningNodes: []string{}, Alarms: alarms(s.nodes),

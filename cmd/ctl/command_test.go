@@ -169,7 +169,7 @@ func TestCommandsSendTheExpectedRequests(t *testing.T) {
 	}
 }
 
-// Fetching every field of 100,000 queues would take the tool 2 GB of memory.
+// The tool would need 2 GB of memory to fetch every field of 100,000 queues.
 func TestListsRequestOnlyTheirColumns(t *testing.T) {
 	for args, want := range map[string]string{
 		"list_queues name oldest_message_age": "vhost,name,state,leader,name,oldest_ready_at,oldest_unacknowledged_at",

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/cmdline"
 )
 
-// flagsThatMayBeEmpty returns the flags whose empty value is meaningful, or cannot change what the command acts on.
+// flagsThatMayBeEmpty returns the flags for which "" is either meaningful or cannot change the command's target.
 func (c *command) flagsThatMayBeEmpty() []string {
 	names := append([]string{
 		"routing-key", "exchange", "description", "tags", "default-queue-type", "type", "formatter", "temp-dir",
@@ -18,7 +18,7 @@ func (c *command) flagsThatMayBeEmpty() []string {
 		"from-password-file", "from-cacert", "from-cert", "from-key",
 	}, ignored()...)
 	if c.name() == "backup" {
-		names = append(names, "queue") // every node refuses it, with the released exit code 69
+		names = append(names, "queue") // the node rejects an empty --queue, which keeps exit code 69 as in earlier releases
 	}
 	return names
 }
@@ -27,7 +27,7 @@ func (c *command) flagsThatMayBeEmpty() []string {
 func (c *command) mayBeEmpty(i int) bool {
 	switch c.name() {
 	case "add_user", "delete_queue", "encrypt_conf_value", "decrypt_conf_value", "hash_password":
-		return true // these check their arguments themselves, with RabbitMQ's messages
+		return true // these commands validate their own arguments, with RabbitMQ's error messages
 	case "publish", "close_all_connections", "list_policies_that_match", "autocomplete":
 		return true // routing key, payload, explanation, default exchange, prefix
 	case "authenticate_user", "change_password", "close_connection", "close_all_user_connections", "set_user_tags", "set_vhost_tags",
@@ -62,8 +62,8 @@ func (c *call) checkCommandLine(flags *pflag.FlagSet, args []string) error {
 	return c.checkVHostApplies()
 }
 
-// checkMissingValues finds a flag that took the next flag as its value. That happens to
-// `--password $UNSET --dry-run`, which would not be a dry run.
+// checkMissingValues detects a flag that consumed the next flag as its value. For example,
+// `--password $UNSET --dry-run` would use "--dry-run" as the password and make real changes.
 func checkMissingValues(flags *pflag.FlagSet, typed []string) (err error) {
 	flags.Visit(func(f *pflag.Flag) {
 		value := f.Value.String()
@@ -76,8 +76,8 @@ func checkMissingValues(flags *pflag.FlagSet, typed []string) (err error) {
 	return err
 }
 
-// checkVHostApplies handles --vhost on bulk commands that ignore the flag. Wrapper scripts pass it to every command, so
-// it is refused only if the command would remove or grant something in other virtual hosts.
+// checkVHostApplies checks --vhost on bulk commands, which ignore it. Wrapper scripts pass the flag to every command,
+// so it is an error only if the command would remove or grant something in other virtual hosts.
 func (c *call) checkVHostApplies() error {
 	if !c.changed("vhost") {
 		return nil

@@ -60,7 +60,7 @@ func (c *command) arguments() []string {
 	return kinds
 }
 
-// known returns the names of the given kind that complete a prefix, or nil if the node does not respond in time.
+// known fetches the object names of the given kind that start with a prefix. It returns nil on a timeout.
 func (t *Tool) known(kind string, c *command, begun string) []string {
 	path := map[string][]string{
 		"username": {"users"}, "vhost": {"vhosts"}, "queue": {"queues", t.vhost}, "queue_name": {"queues", t.vhost}, "stream": {"queues", t.vhost},

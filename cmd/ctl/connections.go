@@ -54,7 +54,7 @@ func connectionCommands() []*command {
 	}
 }
 
-// closing says which connections to close, and how fast.
+// closing holds the options that select which connections to close, and at what rate.
 type closing struct {
 	global bool
 	limit  int

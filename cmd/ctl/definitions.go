@@ -166,7 +166,7 @@ func noteLines(notes []defs.ImportNote, count int) (lines []string) {
 	return lines
 }
 
-// queuesIn counts the queues in a definitions file, which dominate the import time.
+// queuesIn counts the queues in a definitions file. Creating queues dominates the import time.
 func queuesIn(b []byte) int {
 	var d struct{ Queues []json.RawMessage }
 	if json.Unmarshal(b, &d) != nil {

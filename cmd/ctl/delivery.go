@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// checkQueueTTL is when the test queue expires if check_delivery fails to delete it.
+// checkQueueTTL is the TTL of the test queue, in case check_delivery fails to delete it.
 const checkQueueTTL = 10 * time.Minute
 
 // deliveryCommand returns check_delivery, which connects over AMQP as an application does.
@@ -54,8 +54,8 @@ func (c *call) checkDelivery(address string) error {
 	return c.failed(fmt.Sprintf("Delivery check failed at %s: %v", at, err), map[string]any{"address": at})
 }
 
-// deliveryURI parses the address, and also returns its host and port. Unlike in a shovel's URI, a missing host means
-// localhost, the virtual host may contain slashes, and another client's query parameters cause only a warning.
+// deliveryURI parses an AMQP URI, and also returns its host and port. Unlike in a shovel URI, a missing host means
+// localhost, the virtual host may contain slashes, and query parameters meant for other clients only cause a warning.
 func (c *call) deliveryURI(address string) (uri amqpclient.URI, hostPort string, err error) {
 	u, err := url.Parse(address)
 	if err != nil {

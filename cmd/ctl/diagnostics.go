@@ -24,7 +24,7 @@ func (c *call) healthy(path ...string) (ok bool, reason string, err error) {
 	return err == nil, "", err
 }
 
-// expiringCertificates returns one line per certificate file in a failed check, or "" if it failed for another reason.
+// expiringCertificates returns one line per expiring certificate file, or "" if the check failed for another reason.
 func expiringCertificates(body []byte) (lines string) {
 	var check struct {
 		Expired []struct {

@@ -9,10 +9,10 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// A dry run is computed here from GET requests. The client sends no other method (control.Client.Dry),
-// so a dry run does not depend on the node's version.
+// Dry runs are computed on the client from GET requests, and control.Client.Dry suppresses all other requests.
+// A dry run therefore does not depend on the node's version.
 
-// wouldDo prints the result of a dry run. JSON output has the fields in addition to the text.
+// wouldDo prints the result of a dry run. The given fields are added to JSON output.
 func (c *call) wouldDo(text string, fields row) error {
 	result := row{"result": "ok", "dry_run": true, "message": "Would " + text}
 	maps.Copy(result, fields)
@@ -26,7 +26,7 @@ func (c *call) wouldDo(text string, fields row) error {
 	return c.printResult("Would "+text, result)
 }
 
-// reportedMessages formats a message count, which is nil if a queue's leader did not report one.
+// reportedMessages formats the message count n. A nil n means that the queue's leader did not report a count.
 func reportedMessages(n *uint64) string {
 	if n == nil {
 		return "an unknown number of messages"
@@ -80,7 +80,7 @@ func (c *call) previewVHostDeletion(name string) error {
 		row{"queues": len(found), "selected": total})
 }
 
-// previewOperation counts the messages that operate would act on, up to total.
+// previewOperation counts the messages that c.operate would affect, up to the given total.
 func (c *call) previewOperation(what, queue string, s selection, total int) error {
 	var selected, held uint64
 	s.withoutPayloads = true
@@ -101,7 +101,7 @@ func (c *call) previewOperation(what, queue string, s selection, total int) erro
 	if held > 0 {
 		text += fmt.Sprintf(" and skip %d unacknowledged", held)
 	}
-	return c.wouldDo(text, row{"selected": selected, "done": 0, "unacknowledged": held, "held": held}) // held is deprecated
+	return c.wouldDo(text, row{"selected": selected, "done": 0, "unacknowledged": held, "held": held}) // "held" is the deprecated name
 }
 
 func (c *call) previewScheduleChange(t *scheduleTarget, name, what string) error {

@@ -73,7 +73,7 @@ var (
 	plainNumber  = regexp.MustCompile(`^-\d+(\.\d+)?$`)
 )
 
-// withoutFormula puts an apostrophe before a cell that a spreadsheet would evaluate. Negative numbers stay numbers.
+// withoutFormula prefixes an apostrophe if a spreadsheet would treat text as a formula. Negative numbers are exempt.
 func withoutFormula(text string) string {
 	if formulaStart.MatchString(text) && !plainNumber.MatchString(text) {
 		return "'" + text

@@ -28,7 +28,7 @@ func inSection(all []*command, s section) []*command {
 	return in
 }
 
-// list returns the commands by section. Stubs are only named, unless explainStubs is set.
+// list returns the commands by section. Stub commands are listed by name only, unless explainStubs is set.
 func (t *Tool) list(explainStubs bool) string {
 	all := append(t.commands(), &command{use: "help", section: help, short: helpSummary}, &command{use: "completion", section: help, short: completionSummary})
 	prefix := ""

@@ -10,7 +10,7 @@ import (
 // listing describes the source and the columns of a list command.
 type listing struct {
 	path     func(c *call, args []string) []string // path segments under /api
-	fetch    func(c *call) ([]row, error)          // replaces path and query if the rows take several requests
+	fetch    func(c *call) ([]row, error)          // used instead of path and query if several requests are needed
 	defaults []string                              // the default columns; if nil, all columns are always shown
 	query    func(asked []string) string           // optional query string for the requested columns
 	banner   func(c *call, args []string)
@@ -20,7 +20,7 @@ type listing struct {
 	headless bool                      // omit the table header
 }
 
-// lists makes c print the listing. If columns are selectable, the arguments name them.
+// lists sets up command c to print the listing. If columns are selectable, the command's arguments select them.
 func (l listing) lists(c command) *command {
 	if l.defaults != nil {
 		c.maxArgs = -1

@@ -68,9 +68,9 @@ func liveCommands() []*command {
 	}
 }
 
-// columnsQuery returns a function that builds the ?columns= query from the requested columns and the fields in
-// `always`. Fetching every field of 100,000 queues would take gigabytes. madeOf maps each computed column to its API
-// fields.
+// columnsQuery returns a function that builds the ?columns= query from the requested columns plus the fields in
+// `always`. Without that query, listing 100,000 queues would take gigabytes of memory. madeOf maps each computed
+// column to the API fields it needs.
 func columnsQuery(always string, madeOf map[string]string) func(asked []string) string {
 	return func(asked []string) string {
 		wanted := columns(always)
@@ -167,8 +167,8 @@ func channelPID(consumer row) any {
 	return pid(channel["node"], channel["name"])
 }
 
-// pagedOut returns how many messages a transient queue has moved from memory to disk, or nil if the queue did
-// not report its counts. A replicated queue, which has a leader, keeps all messages on disk and pages none out.
+// pagedOut returns how many messages a transient queue has paged to disk, or nil if the queue reported no counts.
+// Replicated queues, recognized by having a leader, keep all messages on disk and never page.
 func pagedOut(r row) any {
 	all, hasAll := r["messages"].(float64)
 	inMemory, hasInMemory := r["messages_ram"].(float64)

@@ -81,7 +81,7 @@ type logged struct {
 	Next  uint64
 }
 
-// log returns the newest lines of a node's log that follow the cursor `after`, limited to `most` lines.
+// log returns up to `most` of a node's newest log lines, considering only lines past the cursor `after`.
 func (c *call) log(node string, after uint64, most int) (part logged, err error) {
 	query := url.Values{"after": {strconv.FormatUint(after, 10)}, "lines": {strconv.Itoa(most)}}
 	err = c.node.Get(c.ctx, control.Path("warren", "nodes", node, "log")+"?"+query.Encode(), &part)

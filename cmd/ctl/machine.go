@@ -73,7 +73,7 @@ func machineCommands() []*command {
 	}
 }
 
-// settingsFrom lists the settings from matching sources, under the names used in those sources.
+// settingsFrom prints source=value for each setting whose source, such as a flag or variable, matches the predicate.
 func (c *call) settingsFrom(banner, what string, there func(from string) bool) error {
 	name, err := c.nodeName()
 	if err != nil {

@@ -75,7 +75,7 @@ func (c *call) until(holds func() (bool, error)) error {
 	}
 }
 
-// critical lists the queues and components that would lose their quorum without the node, or would have to wait for a
+// critical lists the queues and components that, if this node stopped, would lose their quorum or have to wait for a
 // lagging replica.
 func (c *call) critical() (names []string, err error) {
 	_, err = c.node.Read(c.ctx, control.Path("health", "checks", "node-is-quorum-critical"))
@@ -89,7 +89,7 @@ func (c *call) critical() (names []string, err error) {
 		}
 	}
 	if json.Unmarshal(r.Body, &found) != nil || len(found.Queues) == 0 {
-		return nil, err // the request failed, not the check
+		return nil, err // a request error, as opposed to a failed check
 	}
 	for _, q := range found.Queues {
 		names = append(names, q.Name)

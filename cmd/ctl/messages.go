@@ -20,8 +20,8 @@ type selection struct {
 	dead, unacknowledged, delayed bool
 	numbers                       []uint
 
-	// emptyKey selects the empty routing key. The tool applies this condition itself, because
-	// earlier releases of the node read an empty key as "any key".
+	// emptyKey selects messages with an empty routing key. The tool filters them on the client side,
+	// because nodes of earlier releases treat an empty key as "any key".
 	emptyKey        bool
 	withoutPayloads bool
 }
@@ -62,7 +62,7 @@ func (s *selection) state() string {
 	return ""
 }
 
-// resolve completes the selection from the command line, and refuses contradictions.
+// resolve completes the selection from the command line, and rejects conflicting options.
 func (s *selection) resolve(c *call) error {
 	s.emptyKey = c.changed("routing-key") && s.key == ""
 	switch {
@@ -86,7 +86,7 @@ func (s *selection) kind() string {
 	return "queues"
 }
 
-// body returns the selection as a request body. A filter resumes after a message number, for up to limit messages.
+// body returns the selection as a request body. The paging arguments, after and limit, apply only to a filter.
 func (s *selection) body(after uint64, limit int) map[string]any {
 	if len(s.numbers) > 0 {
 		return map[string]any{"numbers": s.numbers, "state": s.state()}
@@ -245,8 +245,8 @@ type operated struct {
 	Next               *uint64
 }
 
-// operate applies an operation to the selected messages in batches. It stops after the initial message count, so
-// messages that return to the queue cannot cause an endless loop.
+// operate applies an operation to the selected messages in batches. It processes at most as many messages as the
+// queue held at the start, so messages that return to the queue cannot cause an endless loop.
 func (c *call) operate(what, pastTense, queue string, s selection, to map[string]any) error {
 	if err := s.resolve(c); err != nil {
 		return err
@@ -281,10 +281,10 @@ func (c *call) operate(what, pastTense, queue string, s selection, to map[string
 	if sum.Held > 0 {
 		text += fmt.Sprintf("; skipped %d unacknowledged", sum.Held)
 	}
-	return c.printResult(text, map[string]any{"result": "ok", "done": sum.Done, "unacknowledged": sum.Held, "held": sum.Held}) // held is deprecated
+	return c.printResult(text, map[string]any{"result": "ok", "done": sum.Done, "unacknowledged": sum.Held, "held": sum.Held}) // "held" is the deprecated name
 }
 
-// operateOnce acts on up to limit selected messages after a message number.
+// operateOnce processes one batch of at most `limit` selected messages, with numbers greater than `after`.
 func (c *call) operateOnce(what, queue string, s selection, to map[string]any, after uint64, limit int) (one operated, err error) {
 	var page browsed
 	if s.emptyKey {

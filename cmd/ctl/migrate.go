@@ -26,7 +26,7 @@ const (
 
 // migrateOptions are the flags of migrate.
 type migrateOptions struct {
-	from   target // the source
+	from   target // connection options for the source broker
 	queues string
 	migrate.Config
 }
@@ -99,7 +99,7 @@ func (o *migrateOptions) configure(c *call) (err error) {
 	if o.Source.API, err = o.from.remote(o.from.url); err == nil {
 		err = o.from.describe(&o.Source)
 	}
-	if err != nil { // the error text names the target's flags, not the source's
+	if err != nil { // the error names the target's flags, so rewrite them to --from-*
 		return misuse(strings.ReplaceAll(err.Error(), "--", "--from-"))
 	}
 	o.Target.API = c.node
@@ -112,7 +112,7 @@ func (t *target) describe(e *migrate.Endpoint) (err error) {
 		return err
 	}
 	if e.User, e.Password = e.API.Login(); e.API.IsLocal() {
-		e.Password, err = t.userPassword() // for a user that --to-amqp names
+		e.Password, err = t.userPassword() // password for the user in --to-amqp
 	}
 	return err
 }
@@ -152,7 +152,7 @@ func (c *call) migrate(o *migrateOptions) error {
 	return &failure{code: exitUnavailable, text: "The migration is incomplete. Fix the causes listed above, and run the same command again."}
 }
 
-// migrationFailure keeps the text of err, which says which of the two brokers failed.
+// migrationFailure converts err to a failure. It keeps the error text, which identifies the broker that failed.
 func (c *call) migrationFailure(err error, outcome string) error {
 	f := &failure{code: exitUnavailable, text: err.Error() + "\n" + outcome}
 	refusal, refused := errors.AsType[*control.Refusal](err)

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cmd/migrate"
 )
 
-// listedObjects is how many objects the text report names for a difference. JSON output has all of them.
+// listedObjects limits how many objects the text report lists per difference. JSON output lists all of them.
 const listedObjects = 10
 
 // migrationReport is the JSON output of migrate.

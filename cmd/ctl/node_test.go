@@ -318,7 +318,7 @@ func TestCommandsAgainstThreeRealNodes(t *testing.T) {
 	refused(t, err, 530, "number of channels opened for user 'guest' has reached the maximum allowed user limit of 1")
 	n2.do(t, "clear_user_limits", "guest", "all")
 
-	// An alarm on n2 blocks publishes to its queues through any node. The queues on n1 are unaffected.
+	// An alarm on n2 blocks publishes to n2's queues, whichever node the client uses. Queues on n1 are unaffected.
 	_, ch2, err := open(n2)
 	must(t, err)
 	for name, ch := range map[string]*amqp.Channel{"q1": ch1, "q2": ch2} {

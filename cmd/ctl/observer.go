@@ -50,7 +50,7 @@ func observerCommand() *command {
 // headLines is the number of fixed lines in the view.
 const headLines = 12
 
-// screen returns the terminal size. For other outputs, it returns 0 columns and a fixed page height.
+// screen returns the terminal size, or 0 columns and a fixed page height if out is not a terminal.
 func screen(out any) (columns, lines int) {
 	if f, ok := out.(*os.File); ok {
 		if columns, lines, ok := terminalSize(f); ok {

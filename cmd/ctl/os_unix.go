@@ -18,7 +18,7 @@ func configuredDataDir() string {
 	return settings.Node.DataDir
 }
 
-// configuredPlugins returns the plugins that this machine's files and variables turn on.
+// configuredPlugins returns the plugins enabled by the local configuration files and environment variables.
 func configuredPlugins() []string {
 	settings := config.New()
 	_ = settings.Load(config.Machine()) // the plugins are known even if other settings are invalid or unreadable

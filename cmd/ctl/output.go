@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// row is one line of a listing, by column.
+// row is one line of a listing, keyed by column name.
 type row map[string]any
 
 // formatted returns the output format. An unknown formatter selects the default, as in rabbitmqctl.
@@ -41,7 +41,7 @@ func (c *call) rows(columns []string, rows []row) error {
 	if err != nil {
 		return err
 	}
-	if c.formatted() != "csv" || isTerminal(c.Out) { // programs read exact values from CSV
+	if c.formatted() != "csv" || isTerminal(c.Out) { // redirected CSV is not escaped, because programs need exact values
 		text = printable(text)
 	}
 	_, err = fmt.Fprint(c.Out, text)

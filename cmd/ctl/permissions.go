@@ -110,7 +110,7 @@ func (c *call) userOrVHost(err error, user, vhost string) error {
 	return cmp.Or(c.known(user, vhost), err)
 }
 
-// cleared treats missing permissions as success, provided that the user and the virtual host exist.
+// cleared ignores a "not found" error from clearing permissions, provided that the user and the virtual host exist.
 func (c *call) cleared(err error, user string) error {
 	if !isMissing(err) {
 		return err

@@ -109,7 +109,7 @@ func pluginOrPlugins(names []string) string {
 	return "Plugin " + names[0] + " is"
 }
 
-// warnOfUnsupported explains each plugin that the caller asked about and that Warren lacks.
+// warnOfUnsupported prints a warning for each unsupported plugin whose name matches the predicate.
 func (c *call) warnOfUnsupported(asked func(name string) bool) {
 	for _, p := range management.UnsupportedPlugins() {
 		if asked(p.Name) && !c.machineReadable() {
@@ -138,7 +138,7 @@ func (c *call) checkPlugins(names []string) error {
 	return &failure{code: exitUnavailable, text: text, json: map[string]any{"result": "error", "message": text}}
 }
 
-// warnOfFailures explains each of the named plugins that is enabled but could not start.
+// warnOfFailures prints a warning for each of the named plugins that is enabled but failed to start.
 func (c *call) warnOfFailures(status plugins.Status, names []string) {
 	for _, name := range names {
 		if why := status.Failures[name]; why != "" {

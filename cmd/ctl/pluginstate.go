@@ -13,12 +13,12 @@ import (
 	"github.com/warrenmq/warren/cmd/plugins"
 )
 
-// pluginState reads and changes a node's plugins: through the node if it runs, and otherwise in its data directory.
+// pluginState reads and changes a node's plugins. If the node is stopped, it works directly on the data directory.
 type pluginState struct {
 	*call
-	online, offline bool // the flags
-	// strict is set if the command names an optional plugin. Built-in plugins are always active, so a
-	// command that names only those succeeds without a node or a data directory.
+	online, offline bool // --online and --offline
+	// strict is set if the command names an optional plugin. A command that names only built-in plugins,
+	// which are always active, succeeds without a node or a data directory.
 	strict bool
 
 	running bool // the node answered
@@ -60,15 +60,15 @@ func (s *pluginState) status() (status plugins.Status, err error) {
 	return plugins.Status{Explicit: choices.Explicit(configuredPlugins())}, s.unlessHarmless(err)
 }
 
-// mayUseFiles reports whether the command continues in the data directory after a failed request. A node of an
-// earlier release answers 404.
+// mayUseFiles reports whether the command may fall back to the data directory after a request failed with err.
+// Nodes of earlier releases respond to the request with 404.
 func (s *pluginState) mayUseFiles(err error) bool {
 	refusal, refused := errors.AsType[*control.Refusal](err)
 	absent := (errors.Is(err, control.ErrUnreachable) && s.ctx.Err() == nil) || (refused && refusal.Code == http.StatusNotFound)
 	return absent && !(s.online && s.strict)
 }
 
-// remoteStatus cannot tell explicitly enabled plugins from their dependencies.
+// remoteStatus reads the status from /api/nodes, which does not distinguish enabled plugins from their dependencies.
 func (s *pluginState) remoteStatus() (status plugins.Status, err error) {
 	name, err := s.nodeName()
 	if err != nil {

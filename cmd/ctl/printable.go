@@ -7,9 +7,9 @@ import (
 	"unicode/utf8"
 )
 
-// printable escapes everything that a terminal would interpret, except newlines and tabs: control characters
-// and bytes that are not UTF-8.
-// Names come from any client of the broker, so all output for people passes through it.
+// printable escapes invalid UTF-8 and all control characters except newline and tab, so that a terminal does not
+// interpret them. All human-readable output passes through printable, because any client of the broker can choose
+// object names.
 func printable(text string) string {
 	var b strings.Builder
 	for text != "" {
@@ -29,11 +29,11 @@ func printable(text string) string {
 	return b.String()
 }
 
-// isControl includes the bidirectional controls such as U+202E, which reorder the text around them.
+// isControl reports whether r is a control character, including bidirectional ones such as U+202E, which reorder text.
 func isControl(r rune) bool { return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) }
 
 // printableJSON escapes the control characters that JSON allows unescaped: DEL, C1 and the bidirectional
-// controls. The value stays the same.
+// controls. The decoded value does not change.
 func printableJSON(text string) string {
 	var b strings.Builder
 	for _, r := range text {

@@ -51,7 +51,7 @@ func TestCSVCellsAreNotFormulas(t *testing.T) {
 func TestArgumentsAreSentAsTheyWereTyped(t *testing.T) {
 	for _, c := range []struct {
 		args []string
-		want string // the beginning of a request; "": the command is refused
+		want string // prefix of the expected request; empty if the command is rejected
 	}{
 		{[]string{"delete_user", "--", "--help"}, "DELETE /api/users/--help"},
 		{[]string{"delete_user", "--", "--version"}, "DELETE /api/users/--version"},

@@ -40,8 +40,8 @@ func programOf(name string) programs {
 	return 0
 }
 
-// has reports whether the program offers a command. Warren's own programs offer all of them, but those of
-// rabbitmq-plugins only under `plugins`, because their names are ambiguous alone.
+// has reports whether the program offers a command. Warren's own programs offer every command, but nest the
+// rabbitmq-plugins commands under `plugins`, because their names would be ambiguous at the top level.
 func (t *Tool) has(c *command) bool {
 	if is := programOf(t.Program); is != 0 {
 		return c.tools&is != 0

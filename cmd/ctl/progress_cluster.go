@@ -46,8 +46,8 @@ func (c *call) awaitReplicas() error {
 	})
 }
 
-// showRebalanceProgress shows progress until ended is called. A group is done if its preferred node leads it or cannot
-// lead.
+// showRebalanceProgress shows progress until the returned function is called. A group counts as done once its
+// preferred node is the leader, or if that node is ineligible for leadership.
 func (c *call) showRebalanceProgress() (ended func()) {
 	if !isTerminal(c.Err) || c.dryRun {
 		return func() {}
@@ -59,7 +59,7 @@ func (c *call) showRebalanceProgress() (ended func()) {
 	}
 	first := true
 	return c.showProgress("moving leaders", func() (done int, err error) {
-		if first { // the bar starts from the first count, and the plan is not made yet
+		if first { // the first count is the bar's baseline, and no moves are planned yet
 			first = false
 			return 0, nil
 		}
@@ -76,7 +76,7 @@ func (c *call) showRebalanceProgress() (ended func()) {
 	}, len(groups))
 }
 
-// showDrainProgress shows how many leaderships a draining node has transferred, until ended is called.
+// showDrainProgress shows a draining node's leadership transfers until the returned function is called.
 func (c *call) showDrainProgress(node string) (ended func()) {
 	given := func() (int, error) {
 		var cluster struct {

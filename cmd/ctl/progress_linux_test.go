@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// terminal opens a pseudo-terminal. written returns its output.
+// terminal opens a pseudo-terminal, and also returns a function that reads everything written to it.
 func terminal(t *testing.T) (side *os.File, written func() string) {
 	t.Helper()
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)

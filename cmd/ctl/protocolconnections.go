@@ -54,8 +54,8 @@ func protocolConnectionCommands() []*command {
 type protocolListing struct {
 	name, title, long        string
 	protocols                []string // as in the HTTP API, without the version
-	version                  string   // "": any
-	defaults, verbose, extra string   // columns
+	version                  string   // empty matches any version
+	defaults, verbose, extra string   // lists of column names
 	shape                    func(r row, protocol, version string)
 }
 

@@ -16,7 +16,7 @@ type rebalanced struct {
 	LargestGroup int  `json:"largest_group"`
 	Nodes        []leaderShare
 	Pending      []pendingMove
-	oldVersion   bool // the node did not try to even out the counts
+	oldVersion   bool // the node's version is too old to balance leader counts
 }
 
 type leaderShare struct {
@@ -85,7 +85,7 @@ func (c *call) rebalance(request map[string]string) (*rebalanced, error) {
 	return last, err
 }
 
-// rebalanceFirstRelease uses the route of the first release, which only undoes manual leadership transfers.
+// rebalanceFirstRelease calls the first release's API endpoint, which only undoes manual leadership transfers.
 func (c *call) rebalanceFirstRelease(m matching) (*rebalanced, error) {
 	c.warn("this node runs an older version that cannot spread leaders evenly; run the command on an upgraded node")
 	if err := c.node.Post(c.ctx, control.Path("rebalance", "queues"), nil, nil); err != nil {
@@ -140,7 +140,7 @@ func (c *call) showRebalanced(r *rebalanced) error {
 	return f
 }
 
-// notes explain the table: what changed, and why the counts are not equal.
+// notes returns remarks on the result table: what changed, and why the leader counts still differ between nodes.
 func (r *rebalanced) notes() (notes []string) {
 	if r.oldVersion {
 		return nil

@@ -61,7 +61,7 @@ func (c *call) restore(path, tempDir string, opts restore.Options) error {
 	}
 	progress := restoreProgress{call: c, size: info.Size(), terminal: isTerminal(c.Err)}
 	opts.User, _ = c.node.Login()
-	opts.DryRun, c.node.Dry = c.dryRun, nil // a dry run must send its check, which is a POST
+	opts.DryRun, c.node.Dry = c.dryRun, nil // allow POST, because even a dry run sends the check request
 	opts.Progress = progress.show
 	opts.Warn = func(text string) { progress.clear(); c.warn(text) }
 	result, err := restore.Run(c.ctx, c.node, file, opts)
@@ -107,7 +107,7 @@ func (c *call) openForRestore(path, tempDir string) (file *os.File, closeFile fu
 	if err != nil {
 		return nil, nil, &failure{code: exitData, text: fmt.Sprintf("Cannot create a temporary file: %v. Choose another directory with --temp-dir.", err)}
 	}
-	unlinked := os.Remove(spool.Name()) == nil // so that no copy outlives a killed process; Windows refuses this
+	unlinked := os.Remove(spool.Name()) == nil // unlink now so that a killed process leaves no copy; fails on Windows
 	closeFile = func() {
 		spool.Close()
 		if !unlinked {
@@ -137,7 +137,7 @@ func (c *call) openForRestore(path, tempDir string) (file *os.File, closeFile fu
 	return nil, nil, err
 }
 
-// restoreRefusal describes an error that occurred before the first change.
+// restoreRefusal describes an error that occurred before the restore changed anything.
 func restoreRefusal(err error) error {
 	if conflict, ok := errors.AsType[*restore.ConflictError](err); ok {
 		const message = "The restore would overwrite existing objects, so nothing was changed."
@@ -167,7 +167,7 @@ func restoreRefusal(err error) error {
 	return &failure{code: code, text: message, json: map[string]any{"result": "error", "message": message}}
 }
 
-// incompleteRestore says what a failed restore has completed, and how to go on.
+// incompleteRestore returns an error that describes how far a failed restore got and how to continue.
 func (c *call) incompleteRestore(r *restore.Result, err error) error {
 	code, message := exitUnavailable, "The restore is incomplete: "+err.Error()
 	if !errors.Is(err, restore.ErrIncomplete) {

@@ -154,7 +154,7 @@ func reschedule() *command {
 
 const dueTimeForms = "now, a duration from now such as +90m, a time such as 2030-01-31T09:00:00Z, or milliseconds since 1970"
 
-// minDueMillis detects a time given in seconds instead of milliseconds, which would release the messages at once.
+// minDueMillis catches due times mistakenly given in seconds. Such a time would release the messages immediately.
 const minDueMillis = 100_000_000_000
 
 // parseDueTime returns Unix milliseconds.

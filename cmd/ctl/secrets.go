@@ -12,8 +12,8 @@ const hidden = "(hidden)"
 // jsonURI matches the scheme and the rest of a URI in a JSON string, in which slashes may be escaped.
 var jsonURI = regexp.MustCompile(`(\w+:\\?/\\?/)((?:[^"\\]|\\.)*)`)
 
-// hideURISecrets returns a JSON value without the credentials and queries of its URIs.
-// If the value is not valid JSON, the end of a URI is unknown, so nothing is kept.
+// hideURISecrets removes credentials and query strings from the URIs in a JSON value.
+// If the value is not valid JSON, the end of a URI cannot be found, so the whole value is hidden.
 func hideURISecrets(value string) string {
 	if jsonURI.MatchString(value) && strings.ContainsAny(value, "@?") && !json.Valid([]byte(value)) {
 		return hidden
@@ -35,8 +35,8 @@ func hideURISecrets(value string) string {
 	})
 }
 
-// hidePasswords returns the arguments in a form that an error can quote. It hides the value of --password, and
-// addresses that may hold a password. An address may be malformed, so all of it is hidden.
+// hidePasswords redacts the arguments for use in an error message. It hides the value of --password and any address
+// that may contain a password. The whole address is hidden, because it may be malformed.
 func hidePasswords(args []string) []string {
 	shown := slices.Clone(args)
 	for i, arg := range args {

@@ -55,7 +55,7 @@ func (c *call) amqp10Sessions() (all []row, err error) {
 		}
 		var sessions []row
 		err := c.node.Get(c.ctx, control.Path("connections", fmt.Sprint(connection["name"]), "sessions"), &sessions)
-		if err != nil && !isMissing(err) { // it may have closed in the meantime
+		if err != nil && !isMissing(err) { // the connection may have closed in the meantime
 			return nil, err
 		}
 		for _, s := range sessions {

@@ -59,7 +59,7 @@ func (c *call) deleteShovel(name string, force bool) error {
 	if force {
 		path = control.Path("parameters", "shovel", c.vhost, name)
 	}
-	// The API's deletion succeeds for an unknown shovel, but RabbitMQ's command fails.
+	// Check that the shovel exists: RabbitMQ's command fails for an unknown shovel, but the API's DELETE succeeds.
 	err := c.node.Get(c.ctx, path, new(any))
 	if err == nil {
 		err = c.node.Delete(c.ctx, path, "")

@@ -90,7 +90,7 @@ func (c *call) status() (*nodeStatus, error) {
 	return &s, err
 }
 
-// ownStatus returns Warren's own status, or nil if the user is not an administrator.
+// ownStatus returns the Warren-specific status, or nil if the user is not an administrator.
 func (c *call) ownStatus() (*control.Status, error) {
 	s, err := c.node.Status(c.ctx)
 	if r, refused := errors.AsType[*control.Refusal](err); refused && r.Code == http.StatusUnauthorized {

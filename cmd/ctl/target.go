@@ -84,9 +84,9 @@ func (t *target) find() (*control.Client, error) {
 	return t.remote("http://" + net.JoinHostPort(cmp.Or(host, wanted), "15672"))
 }
 
-// dataDir returns the local node's data directory. The candidates are the directory that `warren server` would use
-// here, then those of the packages and images, and of `warren dev`. It picks the first with a running node, or else
-// the first in which a node has run.
+// dataDir returns the local node's data directory. The candidates are, in order, the directories used by
+// `warren server`, by the OS packages and container images, and by `warren dev`. It picks the first candidate with a
+// running node, or else the first that a node has used before.
 func (t *target) dataDir() string {
 	if t.data != "" {
 		return t.data

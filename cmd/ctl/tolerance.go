@@ -17,7 +17,8 @@ type failureTolerance struct {
 	UnavailableGroups []uint64 `json:"unavailable_groups"`
 }
 
-// clusterHealth returns nil results if the node is too old to report them or the user may not monitor.
+// clusterHealth fetches the failure tolerance and the node clocks. Both are nil if the node's version does not report
+// them or the user lacks monitoring permission.
 func (c *call) clusterHealth() (*failureTolerance, nodeClocks, error) {
 	var cluster struct {
 		Tolerance *failureTolerance `json:"failure_tolerance"`
@@ -39,7 +40,7 @@ func (c *call) clusterHealth() (*failureTolerance, nodeClocks, error) {
 	return cluster.Tolerance, clocks, err
 }
 
-// text is a paragraph of cluster_status; it is empty if t is nil.
+// text returns the failure tolerance section of cluster_status, or "" if t is nil.
 func (t *failureTolerance) text() string {
 	if t == nil {
 		return ""

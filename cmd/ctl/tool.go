@@ -173,7 +173,7 @@ func (t *Tool) unknown(root *cobra.Command, name string) error {
 	return &failure{code: exitUsage, text: text, bare: true}
 }
 
-// ordered moves the command name to the front, so that its own flags may precede it on the command line.
+// ordered moves the command name to the front of args, so that users can put a command's flags before its name.
 func (t *Tool) ordered(global *pflag.FlagSet, args []string) []string {
 	for i := 0; i < len(args); i++ {
 		switch arg := args[i]; {

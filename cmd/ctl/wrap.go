@@ -11,7 +11,7 @@ const (
 	indent    = "   "
 )
 
-// wrap breaks text into lines of at most helpWidth columns. The first line starts with first, the others with rest.
+// wrap breaks text into lines of at most helpWidth columns. `first` prefixes line 1, and `rest` prefixes the others.
 func wrap(text, first, rest string) string { return wrapWords(strings.Fields(text), first, rest) }
 
 func wrapWords(words []string, first, rest string) string {

@@ -1,7 +1,7 @@
 // Package datadir manages a node's data directory: its lock, the node's identity, the saved seed
 // addresses, the markers for a reset and for fencing, and the replacement of corrupt Raft stores.
 //
-// A crash at any point leaves a directory that the next Open can use or refuses with a remedy.
+// After a crash at any point, the next Open either succeeds or returns an error that tells the operator what to do.
 package datadir
 
 import (
@@ -39,7 +39,7 @@ type identity struct {
 	Incarnation string `json:"incarnation"` // 16 hex digits; changes whenever the directory is emptied
 	Epoch       uint64 `json:"epoch"`       // incremented at every start
 
-	Bootstrap Plan `json:"begins,omitzero"` // set by a reset, and cleared when the node has a cluster
+	Bootstrap Plan `json:"begins,omitzero"` // set by a reset, and cleared once the node belongs to a cluster
 }
 
 func newIdentity(name string) identity {
@@ -181,5 +181,5 @@ func withoutPath(err error) error {
 // Incarnation identifies this directory's contents. It changes when the directory is emptied.
 func (d *Dir) Incarnation() string { return d.id.Incarnation }
 
-// Epoch counts the starts of this incarnation.
+// Epoch returns how many times the node has started with the current incarnation.
 func (d *Dir) Epoch() uint64 { return d.id.Epoch }

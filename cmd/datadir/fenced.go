@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// fencedFile marks a data directory whose process was fenced by another process of the same node. Every
-// start raises the epoch, so without the marker a supervisor's restarts would let the two processes
-// take turns, each with votes and entries that the other lacks.
+// fencedFile marks the data directory of a process that was fenced by another process running as the same node.
+// Every start increments the epoch, so without the marker, automatic restarts would let the two processes fence
+// each other in turn, each with votes and log entries that the other lacks.
 const fencedFile = "fenced"
 
 // MarkFenced makes Open refuse the directory until an operator deletes the marker.

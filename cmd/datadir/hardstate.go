@@ -22,15 +22,15 @@ var keyNewestLost = []byte("Forgetful")
 // noGroup is the ID under which keyNewestLost is stored. No queue group has it.
 const noGroup = 0
 
-// openHardState opens the votes and terms of the queue groups. If they are corrupt, it re-creates them as group.VotesLost
-// describes. It does not do so on a single node that has also lost part of its log, because no other node could
-// resynchronize its replicas.
+// openHardState opens the store of the queue groups' votes and terms, and re-creates it if it is corrupt (see
+// group.VotesLost). In a single-node cluster that has also lost part of its log, openHardState fails instead, because
+// there is no other node to resynchronize from.
 func (s *Stores) openHardState() (err error) {
 	path := s.path("groups.db")
 	s.HardState, err = s.OpenHardState(path)
 	if errors.Is(err, log.ErrCorrupt) {
 		alone, e := group.Alone(s.ServerID, s.Meta.Log, s.Meta.Snapshots)
-		complete, e2 := meta.Released(s.Meta) // otherwise the membership is unknown
+		complete, e2 := meta.Released(s.Meta) // if not complete, the membership is unknown
 		if e = errors.Join(e, e2); e != nil || ((alone || !complete) && s.Log.Damaged() != nil) {
 			return errors.Join(err, e)
 		}
@@ -47,13 +47,13 @@ func (s *Stores) openHardState() (err error) {
 	return nil
 }
 
-// MayHaveLost reports whether a group without data on this node may have lost its data.
+// MayHaveLost reports whether a group that has no data on this node may have had data here that was lost.
 func (s *Stores) MayHaveLost(id uint64) bool {
 	newest, err := s.HardState.Group(noGroup).GetUint64(keyNewestLost)
 	return err == nil && id <= newest && s.Log.Damaged() != nil
 }
 
-// BoundLoss takes the list of all current groups, and records that later groups have lost nothing.
+// BoundLoss records that a data loss cannot affect groups created from now on. groups must list all current groups.
 func (s *Stores) BoundLoss(groups []meta.GroupInfo) error {
 	votes := s.HardState.Group(noGroup)
 	if newest, err := votes.GetUint64(keyNewestLost); err != nil || newest < math.MaxUint64 {

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// A node that lost its votes and part of its log may have lost data of any existing group, but not of later groups.
+// When a node loses its votes and part of its log, any existing group may be affected, but no group created later.
 func TestGroupsCreatedAfterALossAreIntact(t *testing.T) {
 	dir := t.TempDir()
 	entries := filepath.Join(dir, "log")

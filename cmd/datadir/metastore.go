@@ -11,9 +11,9 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// openMeta opens this node's copy of the meta group. If the copy is corrupt, the node starts an empty one beside it, and
-// the other nodes demote and resynchronize it (see meta.Lose). The corrupt copy is kept until then, because a later start
-// may be able to read it and a single node has nothing else.
+// openMeta opens this node's copy of the meta group. If the copy is corrupt, openMeta creates an empty copy next to
+// it, and the other nodes demote and resynchronize this node (see meta.Lose). The corrupt copy is kept until then,
+// because it may be readable on a later start, and a single-node cluster has no other copy.
 func (s *Stores) openMeta() error {
 	path := s.path("meta")
 	renewed := path + ".renewed"

@@ -11,11 +11,11 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// resetFile marks all data in the directory as invalid. No node runs on the directory while the file exists: each start
-// empties it, however far the previous attempt got.
+// resetFile marks all data in the directory as invalid. No node runs on the directory while the file exists. Each
+// start first empties the directory, so an interrupted reset is always completed.
 const resetFile = "reset.json"
 
-// Plan says how a node finds its cluster after a reset. The zero value leaves that to the settings.
+// Plan describes how a node finds its cluster after a reset. With the zero value, the configuration decides.
 type Plan struct {
 	Alone   bool   `json:"alone,omitempty"`   // form a single-node cluster
 	Cluster string `json:"cluster,omitempty"` // join the cluster with this ID, and no other
@@ -95,7 +95,7 @@ func clearDir(path string) error {
 // Plan returns the plan of the last reset, or the zero value after ClearPlan.
 func (d *Dir) Plan() Plan { return d.id.Bootstrap }
 
-// ClearPlan records that the node belongs to a cluster. From now on, the meta group identifies it.
+// ClearPlan records that the node belongs to a cluster. From now on, the meta group's data identifies that cluster.
 func (d *Dir) ClearPlan() error {
 	if d.id.Bootstrap == (Plan{}) {
 		return nil

@@ -46,8 +46,8 @@ func (d *Dir) SaveSeeds(seeds []Seed) error {
 	return replaceFile(filepath.Join(d.path, SeedsFile), b)
 }
 
-// UpdateSeeds updates saved seeds from the other cluster members, which maps names to addresses ("" if
-// unknown). A seed with a host name is saved next to the address, because the name may stay valid longer.
+// UpdateSeeds refreshes the saved seeds. The others map has each other member's address by node name ("" if unknown).
+// A saved host name is kept in addition to the member's address, because the name may stay valid longer.
 func UpdateSeeds(saved []Seed, others map[string]string) (seeds []Seed) {
 	for _, s := range saved {
 		address, member := others[s.Node]

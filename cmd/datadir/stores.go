@@ -61,8 +61,8 @@ func (s *Stores) Close() (err error) {
 
 func (s *Stores) path(name string) string { return filepath.Join(s.Path, name) }
 
-// checkComplete refuses a data directory with a missing part, such as a disk that is not mounted. A replica that has lost
-// its log or its votes must not vote.
+// checkComplete fails if part of the data directory is missing, for example because a disk is not mounted. A replica
+// that has lost its log or its votes must not vote.
 func (s *Stores) checkComplete() error {
 	votes, ok := s.HardState.(interface{ Groups() []uint64 })
 	if !ok {

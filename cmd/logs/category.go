@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// categoryKey is the attribute for a logger's RabbitMQ log category, as in With("category", "queue"). The last one
-// wins.
+// categoryKey is the attribute for a logger's RabbitMQ log category, as in With("category", "queue"). If it is set
+// more than once, the last value wins.
 const categoryKey = "category"
 
 // Categories returns the RabbitMQ log categories that Warren uses, plus "definitions". Not every line has a category.

@@ -46,7 +46,7 @@ type Config struct {
 	InExchange Output
 	File   File   // disabled if the name is empty
 	Syslog Syslog // disabled if the address is empty
-	// Publish enables the channel that Published returns.
+	// Publish enables the log exchange output; see Logs.Published.
 	Publish bool
 	// Categories holds per-category levels, which override the levels of the outputs.
 	Categories map[string]slog.Level
@@ -139,7 +139,7 @@ func Open(cfg Config) (*Logs, error) {
 	return l, nil
 }
 
-// addNonblocking adds an output whose writes may block.
+// addNonblocking adds an output for w, wrapped so that a blocked write to w does not block logging.
 func (l *Logs) addNonblocking(w io.Writer, o Output) {
 	n := &nonblocking{w: w}
 	n.lost = &l.add(n, o).lost

@@ -12,7 +12,7 @@ import (
 const (
 	// writeWait is how long a caller waits for its line to be written.
 	writeWait = 100 * time.Millisecond
-	// backlogBytes bounds the lines that wait for a stalled output. Further lines are lost and counted.
+	// backlogBytes limits the total size of lines queued for a stalled output. Further lines are dropped and counted.
 	backlogBytes = 1 << 20
 	// flushWait is how long Close waits for a stalled output.
 	flushWait = time.Second

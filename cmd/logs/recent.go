@@ -30,8 +30,8 @@ func (r *recent) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// Recent returns the newest lines that follow the cursor `after`, limited to `most` lines. It also returns the total
-// number of lines, which is the cursor for the next call.
+// Recent returns up to `most` of the newest lines, considering only lines past the cursor `after`. It also returns
+// the total number of lines ever logged, which is the cursor for the next call.
 func (l *Logs) Recent(after uint64, most int) (lines []string, ever uint64) {
 	r := &l.recent
 	r.mu.Lock()

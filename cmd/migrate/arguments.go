@@ -16,10 +16,10 @@ import (
 	"github.com/warrenmq/warren/cmd/migrate/internal/fieldtypes"
 )
 
-// nameArguments are the arguments whose value is a name. For these, "undefined" is a string and not a void value.
+// nameArguments lists the arguments that hold a name. In them, "undefined" is a literal string, not AMQP's void value.
 var nameArguments = []string{"alternate-exchange", "hash-header", "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-queue-type"}
 
-// recoverTypes adds the types of arguments to the entries of RabbitMQ's export, and reports those that it has to guess.
+// recoverTypes restores the AMQP types of the arguments in RabbitMQ's export, and reports any type it has to guess.
 func (m *Migration) recoverTypes(ctx context.Context, f file) error {
 	if m.source.isWarren() {
 		return nil // Warren's export already has the types
@@ -37,7 +37,7 @@ func (m *Migration) recoverTypes(ctx context.Context, f file) error {
 	if err != nil {
 		return err
 	}
-	keys := make(map[string][]string) // bindings that differ only in their types look the same
+	keys := make(map[string][]string) // bindings that differ only in argument types have identical JSON
 	for _, e := range listed {
 		keys[bindingText(e)] = append(keys[bindingText(e)], e.String("properties_key"))
 	}
@@ -106,7 +106,7 @@ func setArguments(e spec.Object, table wire.Table) {
 	}
 }
 
-// listAtSource reads a list of the selected virtual hosts, and keeps numbers as they are written.
+// listAtSource lists the source's objects of one kind in the selected virtual hosts. Numbers keep their exact text.
 func (m *Migration) listAtSource(ctx context.Context, kind string) ([]spec.Object, error) {
 	path := control.Path(kind)
 	if m.cfg.VHost != "" {

@@ -52,7 +52,8 @@ type queueName struct{ vhost, name string }
 
 func (q queueName) String() string { return fmt.Sprintf("queue %q in vhost %q", q.name, q.vhost) }
 
-// listedQueue is a queue in the HTTP API. RabbitMQ's counts there can be old or absent, so only totals can show that it is empty.
+// listedQueue is a queue as listed by the HTTP API. RabbitMQ's listed counts can be stale or missing, so only the
+// totals field can prove that the queue is empty.
 type listedQueue struct {
 	VHost      string `json:"vhost"`
 	Name       string `json:"name"`
@@ -124,8 +125,8 @@ func (b *broker) queues(ctx context.Context) (list []listedQueue, err error) {
 	return list, err
 }
 
-// findAMQP sets the AMQP URI, with the credentials in Endpoint.AMQP or else those of the HTTP API.
-// selected is the only virtual host to migrate, or "".
+// findAMQP sets the AMQP URI. It uses the credentials in Endpoint.AMQP, and falls back to the HTTP API credentials.
+// The argument is the virtual host to migrate, or "" for all.
 func (b *broker) findAMQP(selected string) (err error) {
 	address := b.AMQP
 	if address == "" {
@@ -162,7 +163,7 @@ func hasPassword(address string) bool {
 }
 
 // listenerURI combines the host of the HTTP API with the port of an AMQP listener.
-// If the HTTP API uses TLS, AMQP must use it too, so that no password is sent in the clear by surprise.
+// If the HTTP API uses TLS, the listener must too, so that the password is not unexpectedly sent in cleartext.
 func (b *broker) listenerURI() (string, error) {
 	api := &url.URL{Scheme: "http", Host: "localhost"}
 	if !b.API.IsLocal() {

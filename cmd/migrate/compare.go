@@ -51,8 +51,8 @@ func (r *Result) OK() bool {
 		!slices.ContainsFunc(r.Queues, func(q QueueResult) bool { return q.Status != Complete })
 }
 
-// compare counts in the order in which messages travel: delayed, then unacknowledged or pending, then ready.
-// A message that is released, requeued or dead-lettered in the meantime therefore shows in one of the counts.
+// compare counts messages by state, in lifecycle order: delayed, then unacknowledged or pending, then ready.
+// A message that is released, requeued or dead-lettered during the comparison is therefore not missed.
 func (m *Migration) compare(ctx context.Context, result *Result) error {
 	if err := m.compareDelayed(ctx, result); err != nil {
 		return err

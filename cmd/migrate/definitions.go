@@ -18,8 +18,8 @@ import (
 // file is a decoded definitions file.
 type file map[string]any
 
-// identityParameters are the global parameters that identify a cluster. Warren keeps its own: federation
-// treats a message that comes from a cluster of the same name as a loop.
+// identityParameters are the global parameters that identify a cluster. They are not imported, because federation
+// treats a message from a cluster with the same name as a loop.
 var identityParameters = []string{"cluster_name", "internal_cluster_id", "imported_definition_hash_value"}
 
 // overwritten are the sections whose entries replace existing objects in an import.
@@ -41,7 +41,7 @@ func (f file) entries(section string) (entries []spec.Object) {
 	return entries
 }
 
-// find returns the first entry with a name or a user, or nil.
+// find returns the section's first entry with the given virtual host and name (or user name), or nil.
 func (f file) find(section, vhost, name string) spec.Object {
 	for _, e := range f.entries(section) {
 		if id := idOf(e); id.vhost == vhost && id.name == name {
@@ -51,7 +51,7 @@ func (f file) find(section, vhost, name string) spec.Object {
 	return nil
 }
 
-// keep removes the entries of a section that are not wanted. It leaves the old list unchanged.
+// keep filters a section down to the entries for which wanted returns true. It does not modify the original slice.
 func (f file) keep(section string, wanted func(spec.Object) bool) {
 	if list, ok := f[section].([]any); ok {
 		f[section] = slices.DeleteFunc(slices.Clone(list), func(e any) bool { return !wanted(spec.ObjectOf(e)) })
@@ -89,8 +89,8 @@ func (m *Migration) selectDefinitions() file {
 	return f
 }
 
-// protectTarget removes the entries that must not replace Warren's, and reports the users that are replaced.
-// After a migration's first import, nothing is replaced, because the operator may have adjusted it since.
+// protectTarget removes entries that must not overwrite objects in Warren, and reports users that will be overwritten.
+// Only a migration's first import overwrites objects, because the operator may have edited them afterward.
 func (m *Migration) protectTarget(selected file) file {
 	f := maps.Clone(selected)
 	for _, section := range overwritten {
@@ -131,7 +131,8 @@ func (b *broker) wouldLockOut(e spec.Object) bool {
 	return reason != "" || !u.CheckPassword(b.Password) || !slices.Contains(u.Tags, "administrator")
 }
 
-// importDefinitions imports shovels and federation upstreams paused, because they still run at the source.
+// importDefinitions imports the definitions into Warren. Shovels and federation upstreams are imported in the paused
+// state, because they are still running at the source.
 func (m *Migration) importDefinitions(ctx context.Context, result *Result) error {
 	response, err := m.target.API.Upload(ctx, control.Path("definitions")+"?links=paused", m.file)
 	if refusal, refused := errors.AsType[*control.Refusal](err); refused {

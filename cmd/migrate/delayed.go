@@ -14,7 +14,7 @@ type DelayedMessages struct {
 	VHost    string `json:"vhost"`
 	Exchange string `json:"exchange"`
 	Messages int64  `json:"messages"`
-	Note     string `json:"note,omitempty"` // why there may be more
+	Note     string `json:"note,omitempty"` // why the count may be too low
 }
 
 // countDelayed returns an entry for each delayed message exchange that the source has now.
@@ -42,7 +42,7 @@ func (m *Migration) countDelayed(ctx context.Context) (list []DelayedMessages, e
 	return list, nil
 }
 
-// planDelayedMessages names the exchanges that hold messages which no AMQP client can reach.
+// planDelayedMessages reports the exchanges that hold delayed messages, which cannot be read over AMQP.
 func (m *Migration) planDelayedMessages(ctx context.Context) error {
 	list, err := m.countDelayed(ctx)
 	for _, d := range list {
@@ -56,7 +56,7 @@ func (m *Migration) planDelayedMessages(ctx context.Context) error {
 	return err
 }
 
-// compareDelayed adds the exchanges that are not known to be empty to the result.
+// compareDelayed adds each delayed message exchange to the result, unless the exchange is known to be empty.
 func (m *Migration) compareDelayed(ctx context.Context, result *Result) error {
 	list, err := m.countDelayed(ctx)
 	if err != nil {

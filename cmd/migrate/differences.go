@@ -14,14 +14,15 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// olderThan compares the version of a RabbitMQ source. It is false for Warren and for an unreadable version.
+// olderThan reports whether the broker is RabbitMQ before major.minor. It returns false if the version is unparsable.
 func (b *broker) olderThan(major, minor int) bool {
 	version := make([]int, 2)
 	_, err := fmt.Sscanf(b.overview.Version, "%d.%d", &version[0], &version[1])
 	return err == nil && !b.isWarren() && slices.Compare(version, []int{major, minor}) < 0
 }
 
-// describeDefinitions reports differences that the import does not warn of, because they depend on the source.
+// describeDefinitions reports behavior differences that depend on the source broker, so the import does not warn of
+// them.
 func (m *Migration) describeDefinitions(imported file, after *topology.Topology) {
 	for _, e := range imported.entries("parameters") {
 		m.describeLink(e)
@@ -83,8 +84,8 @@ func objectName(kind string, e spec.Object) string {
 	return fmt.Sprintf("%s %q in vhost %q", kind, e.String("name"), e.String("vhost"))
 }
 
-// describeLink says how to switch a shovel or a federation upstream over without a gap. A link that reads from an
-// exchange has a queue of its own, and misses all messages that are published before it first runs.
+// describeLink reports how to switch a shovel or federation upstream to Warren without missing messages. A link that
+// reads from an exchange creates its own queue, so it misses everything published before its first start.
 func (m *Migration) describeLink(e spec.Object) {
 	const overlap = "wait until it runs in Warren and has caught up at the source, remove it at the source, and migrate again; " +
 		"messages from an exchange arrive twice while both run, but are lost if you stop the source's link first"
@@ -143,7 +144,7 @@ func (m *Migration) describePlugins(ctx context.Context) error {
 		return nil
 	}
 	var nodes []struct{ Applications []struct{ Name string } }
-	if err := m.source.get(ctx, control.Path("nodes")+"?columns=name,applications", &nodes); err != nil { // RabbitMQ encodes an object without columns as []
+	if err := m.source.get(ctx, control.Path("nodes")+"?columns=name,applications", &nodes); err != nil { // RabbitMQ returns [] for an object that has none of the requested columns
 		return err
 	}
 	seen := make(map[string]bool)
@@ -196,7 +197,7 @@ func (m *Migration) describeQueue(j *job, existing listedQueue) {
 	q, s := j.listed, &j.atTarget
 	add(Differs, q.Consumers > 0 && !j.isStream(), "has consumers at the source; they compete with the migration, and their unacknowledged messages are not moved")
 	add(NotMoved, s.Deduplication.Enabled() && m.targetDropsDuplicates(), errDeduplicates.Error())
-	// The source's counts can be seconds old, so changes to messages are also reported for a queue that seems empty.
+	// The source's counts can be seconds old, so report message conversion even for a queue that seems empty.
 	add(Differs, m.conversion(j) != "", m.conversion(j))
 	add(Differs, m.readsTwice(j) && q.Type == "quorum" && !m.source.isWarren(), "its requeued messages can change their order after repeated interruptions, "+
 		"or if the source cannot convert one of them to AMQP 1.0, such as one with a decimal header; --no-amqp10 avoids that")

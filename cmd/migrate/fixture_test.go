@@ -139,8 +139,8 @@ func (s side) receive(queue string, arguments amqp.Table) (messages []amqp.Deliv
 	return messages
 }
 
-// wantNumbers checks that, ignoring duplicates, the messages are the numbers below end, in order. It counts the
-// duplicates.
+// wantNumbers checks that the messages are the numbers 0 to end-1 in order, ignoring duplicates. It returns the
+// number of duplicates.
 func wantNumbers(t *testing.T, messages []amqp.Delivery, end int) (duplicates int64) {
 	t.Helper()
 	next := 0
@@ -220,7 +220,7 @@ func (s *scene) interrupt(bytes int64, crash bool) error {
 				client.Close()
 				return
 			}
-			// The copies end with an error when either side closes, which the migration reports.
+			// io.Copy fails when either side closes. The error is ignored here, because the migration reports the failure.
 			copying.Go(func() {
 				defer server.Close()
 				_, _ = io.Copy(client, server)

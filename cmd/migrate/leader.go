@@ -15,7 +15,7 @@ const (
 	leaderTimeout = 30 * time.Second
 	// countTimeout is how long RabbitMQ waits for a leader's count before it reports the queue as empty.
 	countTimeout = 250 * time.Millisecond
-	// countAttempts limits the repetitions of a slow count, because the network alone can be that slow.
+	// countAttempts limits the retries of a slow count, because network latency alone can exceed countTimeout.
 	countAttempts = 5
 )
 
@@ -47,7 +47,7 @@ func (v *mover) awaitLeader(ctx context.Context, j *job) error {
 	}
 }
 
-// recountIfSlow repeats a count while the queue may only seem empty because its leader is busy.
+// recountIfSlow retries a slow count of 0, because RabbitMQ reports a queue with a busy leader as empty.
 func recountIfSlow(read func() (count, error)) (c count, err error) {
 	for range countAttempts {
 		began := time.Now()
@@ -63,11 +63,11 @@ type leaderCheck struct {
 	source *broker
 	queue  queueName
 	stream bool
-	// lastIndex is the end of the log when a leader was first seen. A busy leader never catches up with the current end.
+	// lastIndex is the last log index when a leader was first seen. It stays fixed, or a busy leader would never reach it.
 	lastIndex float64
 }
 
-// ready reports whether the nodes of the queue's leader and of a majority are running, and the queue has recovered.
+// ready reports whether the queue's leader and a majority of its members are running, and the queue has recovered.
 func (c *leaderCheck) ready(ctx context.Context) (bool, error) {
 	var q struct {
 		State           string
@@ -84,7 +84,7 @@ func (c *leaderCheck) ready(ctx context.Context) (bool, error) {
 	return c.recovered(ctx)
 }
 
-// recovered reports whether a leader has applied its log. It assumes so if RabbitMQ is too old to report that.
+// recovered reports whether a leader has applied its log. It returns true if RabbitMQ is too old to expose this.
 func (c *leaderCheck) recovered(ctx context.Context) (bool, error) {
 	var members []struct {
 		State string `json:"Raft State"`

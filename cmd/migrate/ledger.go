@@ -12,15 +12,15 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// ledger is the part of a queue's ledger in Warren that shows what arrived and what was dropped.
-// Unlike the queue's length, it does not depend on consumers or dead-lettering.
+// ledger holds a Warren queue's counters of received and dropped messages.
+// Unlike the queue length, they do not depend on consumers or dead-lettering.
 type ledger struct {
 	Stored      int64            `json:"stored"`
 	Discarded   map[string]int64 `json:"discarded"`
 	DeadLetters map[string]int64 `json:"dead_letters"`
 }
 
-// ledger returns nil if the cluster keeps no ledgers yet.
+// ledger fetches a queue's ledger. It returns nil if the cluster does not keep ledgers yet.
 func (b *broker) ledger(ctx context.Context, name queueName) (*ledger, error) {
 	if b.level < level.Fourth {
 		return nil, nil
@@ -34,7 +34,7 @@ func (b *broker) ledger(ctx context.Context, name queueName) (*ledger, error) {
 		return nil, err
 	case !q.Messages.known:
 		return nil, errors.New("it has no leader in Warren; migrate again when the cluster is healthy")
-	case q.Ledger == nil && q.Messages.n == 0: // it has never had a message
+	case q.Ledger == nil && q.Messages.n == 0: // the queue has never had a message
 		return &ledger{}, nil
 	}
 	return q.Ledger, nil
@@ -57,7 +57,7 @@ func (v *mover) setBaseline(ctx context.Context, j *job) (err error) {
 
 func (j *job) hasLedgers() bool { return j.Ledger != nil && j.targetLedger != nil }
 
-// surplus is the number of messages that arrived in Warren beyond those that were moved. It is negative if some are missing.
+// surplus returns the number of messages that arrived in Warren minus the number moved. Negative means missing.
 func (j *job) surplus() int64 {
 	if j.hasLedgers() {
 		return j.targetLedger.Stored - j.Ledger.Stored - j.Moved - j.Duplicates
@@ -65,8 +65,8 @@ func (j *job) surplus() int64 {
 	return j.target.messages - j.Before - j.Moved - j.Duplicates
 }
 
-// dropped lists what Warren has dropped from the queue since the baseline, by reason.
-// lost excludes the messages that consumers rejected, and those that would have expired at the source too.
+// dropped describes the messages that Warren has dropped from the queue since the baseline, by reason.
+// The lost count excludes messages that consumers rejected or that would also have expired at the source.
 func (j *job) dropped() (reasons string, lost int64) {
 	if !j.hasLedgers() {
 		return "", 0

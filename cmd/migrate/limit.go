@@ -30,7 +30,7 @@ type policy struct {
 	route string // HTTP API path of a temporary policy
 }
 
-// effectivePolicy returns the policy of a quorum queue, which is empty if it has none. It ignores temporary policies.
+// effectivePolicy returns the policy that applies to a quorum queue, or the zero value. It ignores temporary policies.
 func effectivePolicy(policies []policy, q queueName) (best policy, certain bool) {
 	certain = true
 	for _, p := range policies {
@@ -51,7 +51,7 @@ func effectivePolicy(policies []policy, q queueName) (best policy, certain bool)
 }
 
 // planLimits returns the policies that raise the source's delivery limits.
-// A limit in an argument or an operator policy stays, because RabbitMQ applies the lowest one.
+// A limit set by a queue argument or an operator policy cannot be raised, because RabbitMQ applies the lowest limit.
 func (m *Migration) planLimits(ctx context.Context) (map[queueName]*policy, error) {
 	raises := make(map[queueName]*policy)
 	if m.source.isWarren() || m.source.olderThan(4, 0) {
@@ -87,7 +87,7 @@ func (m *Migration) planLimits(ctx context.Context) (map[queueName]*policy, erro
 	return raises, nil
 }
 
-// raiseLimit makes sure that no requeue by the migration drops a message.
+// raiseLimit raises the source queue's delivery limit, so that the migration's requeues cannot drop a message.
 func (m *Migration) raiseLimit(ctx context.Context, j *job) error {
 	if j.raise == nil {
 		return nil
@@ -108,7 +108,8 @@ func (m *Migration) raiseLimit(ctx context.Context, j *job) error {
 	return nil
 }
 
-// restoreLimit removes the policy once the queue is empty. Until then, its messages may have counts above the old limit.
+// restoreLimit removes the temporary policy once the queue is empty. Until then, messages may have delivery counts
+// above the original limit.
 func (m *Migration) restoreLimit(ctx context.Context, j *job) error {
 	if !j.Raised || j.source.messages > 0 {
 		return nil

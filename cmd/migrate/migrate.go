@@ -46,7 +46,7 @@ type Config struct {
 	SkipDefinitions bool
 	SkipMessages    bool
 	Parallel        int // queues that are moved at the same time; at least 1
-	// IgnoreDeliveryLimit moves a queue even if one more interruption would exceed its delivery limit at the source.
+	// IgnoreDeliveryLimit moves a queue even if another interruption could push messages past the source's delivery limit.
 	IgnoreDeliveryLimit bool
 	// NoAMQP10 reads each message once, over AMQP 0-9-1. That is faster, but the source converts AMQP 1.0 messages.
 	NoAMQP10 bool

@@ -47,10 +47,10 @@ type job struct {
 	atSource, atTarget queue.Settings
 	expected           expectation
 	acceptMissing      bool
-	raise              *policy // raises its delivery limit at the source, if that is possible
+	raise              *policy // policy that raises the source queue's delivery limit, if possible
 
 	problem        string // why its messages cannot be moved
-	counted        bool   // source and target are up to date
+	counted        bool   // the source and target counts are up to date
 	source, target count
 	deleted        bool    // the source no longer has the queue
 	lastOffset     int64   // a stream's last offset at the latest count
@@ -59,7 +59,7 @@ type job struct {
 	freeBytes      *int64  // bytes left under the queue's length limit in Warren; nil until the first pass
 }
 
-// count is the number of ready messages, or of a stream's messages that are not copied yet.
+// count holds a queue's numbers of ready messages and consumers. For a stream, it counts the messages not yet copied.
 type count struct{ messages, consumers int64 }
 
 func (j *job) isStream() bool { return j.listed.Type == "stream" }
@@ -116,8 +116,8 @@ func (v *mover) lost() error {
 	return nil
 }
 
-// checkDistinct makes sure that the two AMQP addresses lead to different clusters. A port that the source reports
-// can belong to Warren on this side of a container or proxy, and the messages would then go around in a circle.
+// checkDistinct checks that the two AMQP addresses lead to different clusters. If the source is behind a container
+// or proxy, the port that it reports may reach Warren from here, and the migration would move messages in a loop.
 func (v *mover) checkDistinct(ctx context.Context, _ *job) error {
 	probe := v.temporaryName() + ".probe"
 	_, err := forward.Call[*wire.QueueDeclareOk](ctx, v.to, &wire.QueueDeclare{Queue: probe, Exclusive: true})
@@ -191,8 +191,8 @@ func (v *mover) survey(ctx context.Context, j *job) error {
 	return cmp.Or(v.deleteExchange(ctx, j), v.restoreLimit(ctx, j))
 }
 
-// closeInterruptedPass counts the messages that have left the source as moved. The comparison then reports a surplus in
-// Warren as duplicates, and a shortfall as a mismatch.
+// closeInterruptedPass assumes that every message that left the source was moved. The final comparison then reports
+// extra messages in Warren as duplicates, and missing ones as a mismatch.
 func (j *job) closeInterruptedPass() {
 	taken := j.Pass.Source - j.source.messages
 	switch {
@@ -208,7 +208,7 @@ func (j *job) closeInterruptedPass() {
 	j.Pass, j.Interrupted = nil, true
 }
 
-// exchange names the fanout exchange through which a queue's messages keep their routing keys.
+// exchange returns the name of the temporary fanout exchange used to publish messages with their original routing keys.
 func (v *mover) exchange(j *job) string { return v.temporaryNameFor(j.queueName) }
 
 func (v *mover) declareExchange(ctx context.Context, j *job) error {
@@ -266,8 +266,8 @@ func (v *mover) move(ctx context.Context, j *job) (err error) {
 	}
 }
 
-// room returns how many messages a pass may move; 0 means any number. A queue in Warren is never filled
-// beyond its length limit, where it would drop its oldest messages.
+// room returns how many messages a pass may move, or 0 for no limit. It keeps the queue in Warren within its
+// length limit, so that the queue does not drop its oldest messages.
 func (v *mover) room(ctx context.Context, j *job) (messages int64, err error) {
 	s := &j.atTarget
 	if j.freeBytes == nil {
@@ -295,8 +295,8 @@ func (v *mover) room(ctx context.Context, j *job) (messages int64, err error) {
 // targetDropsDuplicates reports whether a node of the target may apply deduplication to migrated messages.
 func (m *Migration) targetDropsDuplicates() bool { return m.target.level < level.Fourth }
 
-// checkDeduplication refuses a queue that deduplicates, because it confirms the messages that it drops.
-// It queries Warren instead of using the plan, since a policy may have changed in the meantime.
+// checkDeduplication rejects a target queue with deduplication enabled, because such a queue confirms messages that
+// it drops. The check queries Warren instead of using the plan, since a policy may have changed in the meantime.
 func (v *mover) checkDeduplication(ctx context.Context, j *job) error {
 	if !v.targetDropsDuplicates() {
 		return nil
@@ -311,7 +311,7 @@ func (v *mover) checkDeduplication(ctx context.Context, j *job) error {
 	return nil
 }
 
-// admit returns why Warren would not keep a message.
+// admit returns an error if Warren would reject or drop the message.
 func (v *mover) admit(j *job, m *forward.Message) error {
 	size := int64(len(m.Body))
 	switch {
@@ -329,7 +329,7 @@ func (v *mover) admit(j *job, m *forward.Message) error {
 }
 
 // checkProperties rejects properties that cannot be decoded. Other checks are left to Warren, which confirms all
-// earlier messages before it refuses one. Older releases do not confirm them, so their common checks are repeated here.
+// earlier messages before it rejects one. Older Warren releases do not, so their common checks are duplicated here.
 func (v *mover) checkProperties(m *forward.Message) error {
 	view, err := message.Parse(m.Properties)
 	if err != nil || v.target.level >= level.Fourth {
@@ -398,7 +398,7 @@ func (v *mover) runPass(ctx context.Context, j *job) error {
 	progressed.Store(new(time.Now()))
 	stats, err := forward.Run(passCtx, source.before(reader.open), forward.ToConnection(v.to), forward.Config{
 		Prefetch: window, Limit: limit, KeepUnroutable: true, StopTimeout: stopTimeout,
-		Finished: func(ctx context.Context) (bool, error) { // messages have expired, or other consumers took them
+		Finished: func(ctx context.Context) (bool, error) { // ends the pass if the remaining messages expired or were consumed
 			if j.isStream() {
 				return time.Since(*progressed.Load()) > stopTimeout, nil
 			}

@@ -44,7 +44,7 @@ const (
 	Differs     Kind = "differs"      // something that will behave differently
 )
 
-// Finding is one statement about one or more objects.
+// Finding reports one problem or behavior difference, and the objects that it affects.
 type Finding struct {
 	Kind    Kind     `json:"kind"`
 	Text    string   `json:"text"`
@@ -117,7 +117,7 @@ func (m *Migration) plan(ctx context.Context) (err error) {
 	return m.planDelayedMessages(ctx)
 }
 
-// planQueues makes a job for each selected queue. The topologies are the source's, and Warren's after the import.
+// planQueues creates a job per selected queue. `before` is the source's topology, and `after` is Warren's post-import.
 func (m *Migration) planQueues(ctx context.Context, before, after *topology.Topology) error {
 	queues, err := m.sourceQueues(ctx)
 	if err != nil {
@@ -192,7 +192,7 @@ func (m *Migration) selects(q listedQueue) bool {
 	return (m.cfg.VHost == "" || q.VHost == m.cfg.VHost) && (m.cfg.Queues == nil || m.cfg.Queues.MatchString(q.Name))
 }
 
-// checkAccess logs in to a virtual host of the source. It returns a function that says why a queue cannot be read, or "".
+// checkAccess logs in to a source virtual host. The returned function gives the reason a queue is unreadable, or "".
 func (m *Migration) checkAccess(ctx context.Context, vhost string) (func(queue string) string, error) {
 	user := m.source.uri.User()
 	granted := m.source.definitions.find("permissions", vhost, user)
@@ -209,14 +209,14 @@ func (m *Migration) checkAccess(ctx context.Context, vhost string) (func(queue s
 	case err != nil:
 		return func(string) string { return err.Error() }, nil
 	}
-	defer conn.Close() // nothing was sent that a failure could lose
+	defer conn.Close() // nothing was published, so the error can be ignored
 	if name := conn.ClusterName(); name != m.source.overview.ClusterName {
 		return nil, fmt.Errorf("%s belongs to cluster %q, but the source is cluster %q; set the source's AMQP address with --from-amqp",
 			m.source.uri, name, m.source.overview.ClusterName)
 	}
 	readable, err := pattern.Compile(cmp.Or(granted.String("read"), "^$"))
 	return func(queue string) string {
-		if granted == nil || err != nil || readable.Match(queue) { // in doubt, the source decides when the queue is read
+		if granted == nil || err != nil || readable.Match(queue) { // if unsure, assume access; the source checks it on the actual read
 			return ""
 		}
 		return fmt.Sprintf("user %q may not read it; run this at the source: %s", user, remedy)
@@ -227,7 +227,8 @@ func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''
 
 var maxMessageSizeSetting = regexp.MustCompile(`\{max_message_size,<<"([^"]+)">>\}`)
 
-// readMaxMessageSize returns Warren's limit. If the node reports none, it still refuses an oversized message itself.
+// readMaxMessageSize returns Warren's max_message_size. If the node does not report it, the result is
+// wire.BodySizeMax, and rejecting oversized messages is left to the node.
 func (m *Migration) readMaxMessageSize(ctx context.Context) (uint64, error) {
 	text, err := m.target.API.Read(ctx, control.Path("config", "effective"))
 	if err != nil {

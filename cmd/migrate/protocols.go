@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cmd/migrate/internal/dualread"
 )
 
-// sourceDeliveryLimit returns the limit that the migration's requeues count toward, or a negative number.
+// sourceDeliveryLimit returns the delivery limit that applies to the migration's requeues. It is negative if none does.
 func (m *Migration) sourceDeliveryLimit(j *job) int64 {
 	limited := j.listed.Type == "quorum" && j.raise == nil && j.atSource.DeliveryLimit.Set
 	if !limited || (m.source.isWarren() && m.source.level >= level.Fourth) {
@@ -49,11 +49,11 @@ func (m *Migration) readsTwice(j *job) bool {
 // reader is the source of one pass.
 type reader struct {
 	open  forward.OpenSource
-	queue *dualread.Queue // nil unless it previews messages
+	queue *dualread.Queue // nil unless the reader previews messages
 }
 
-// newReader extends plain, which reads over AMQP 0-9-1, so that AMQP 1.0 messages stay intact.
-// The caller must save the job before it opens the reader.
+// newReader wraps a plain AMQP 0-9-1 source so that AMQP 1.0 messages stay intact.
+// The caller must save the job before opening the reader.
 func (v *mover) newReader(j *job, plain forward.OpenSource) reader {
 	if conversion := v.conversion(j); conversion != "" {
 		j.Conversion = "it " + conversion

@@ -19,7 +19,7 @@ func (b backlog) with(j *job) backlog {
 	return backlog{b.bytes + q.ReadyBytes, b.partial || j.isStream() || (q.Messages > 0 && q.ReadyBytes == 0)}
 }
 
-// planQuotas names the storage quotas in Warren that can block the migration. existing are Warren's queues.
+// planQuotas reports the storage quotas that could block the migration. `existing` holds the queues already in Warren.
 func (m *Migration) planQuotas(ctx context.Context, after *topology.Topology, existing []listedQueue) error {
 	var all backlog
 	needed, used := make(map[string]backlog), make(map[string]int64)

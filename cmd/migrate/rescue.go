@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// rescuer keeps a file for each message that one more requeue would drop, until Warren has confirmed the message.
+// rescuer saves a message to a file if one more requeue would drop it. The file is kept until Warren confirms it.
 type rescuer struct {
 	forward.Source
 	dir   string
@@ -27,7 +27,7 @@ func (m *Migration) rescueDir(j *job) string {
 	return fmt.Sprintf("%s.rescued-%x", m.cfg.StateFile, sum[:8])
 }
 
-// withRescue protects the messages of a queue whose delivery limit cannot be raised.
+// withRescue wraps the source in a rescuer if the queue has a delivery limit that cannot be raised.
 func (m *Migration) withRescue(j *job, open forward.OpenSource) forward.OpenSource {
 	r := &rescuer{dir: m.rescueDir(j), limit: m.sourceDeliveryLimit(j)}
 	if r.limit < 0 {
@@ -92,7 +92,7 @@ func (r *rescuer) Ack(tags []uint64) error {
 	return err
 }
 
-// reportRescued fails a queue for as long as it has saved messages.
+// reportRescued marks a queue as incomplete while any of its messages remain in rescue files.
 func (m *Migration) reportRescued(j *job, q *QueueResult) error {
 	dir := m.rescueDir(j)
 	files, err := os.ReadDir(dir)

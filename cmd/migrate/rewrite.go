@@ -41,7 +41,7 @@ func (r *rewriter) rewrite(m *forward.Message) error {
 	if err != nil {
 		return err
 	}
-	if m.Redelivered { // the source added these for this delivery, and Warren counts from zero
+	if m.Redelivered { // the source added the delivery count headers; Warren's count restarts at zero
 		p.DropHeader("x-delivery-count")
 		p.DropHeader("x-acquired-count")
 	}

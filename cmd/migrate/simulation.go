@@ -20,7 +20,7 @@ type simulation struct {
 	users    sync.Map // name to auth.User
 }
 
-// simulate imports files in order at a cluster level, and returns the report on the last one.
+// simulate imports the files in order at the given cluster level, and returns the last file's import report.
 func simulate(ctx context.Context, level uint64, files ...file) (*topology.Topology, definitions.ImportReport, error) {
 	s := &simulation{topology: topology.New()}
 	s.topology.SetLevel(level)
@@ -62,7 +62,7 @@ func (s *simulation) PutUser(_ context.Context, u auth.User) error {
 	return nil
 }
 
-// Permissions and limits are validated by the import but need not be kept: it reads them only to skip unchanged ones.
+// The simulation does not store permissions or limits. The import reads stored values only to skip unchanged entries.
 
 func (*simulation) Permissions() []auth.Permission                                 { return nil }
 func (*simulation) TopicPermissions() []auth.TopicPermission                       { return nil }

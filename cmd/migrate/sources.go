@@ -16,20 +16,20 @@ import (
 
 const (
 	streamOffset = "x-stream-offset"
-	// streamPass is the number of stream messages between two saved offsets. It limits the duplicates after an
+	// streamPass is the number of stream messages copied between offset checkpoints. It limits the duplicates after an
 	// interruption.
 	streamPass = 10_000
-	// emptyStreamTimeout is how long a stream must stay silent to count as empty, if its statistics say so too.
+	// emptyStreamTimeout is how long to wait for a message from a stream that the statistics report as empty.
 	emptyStreamTimeout = time.Second
 )
 
-// ackBatch is the number of acknowledgements that are sent together. A RabbitMQ channel buffers acknowledgements
-// when 32 commands are waiting for a quorum queue, and discards them if it closes then. That would duplicate messages
-// after a clean stop. With batches, one window cannot amount to that many commands.
+// ackBatch is the number of acknowledgements sent together. Once 32 commands are pending for a quorum queue, a
+// RabbitMQ channel buffers acknowledgements, and loses them if the channel closes. That would duplicate messages
+// even after a clean stop. Batching keeps a full window of acknowledgements below 32 commands.
 const ackBatch = window / 16
 
-// gate ends a pass in an orderly way before the first message that must not be sent. That message and
-// all later ones are requeued when the source closes. Read its fields only after the pass.
+// gate ends a pass cleanly at the first message that must not be sent. That message and all later
+// ones are requeued when the source closes. Read the gate's fields only after the pass has ended.
 type gate struct {
 	forward.Source
 	admit  func(*forward.Message) error
@@ -95,8 +95,8 @@ func (g *gate) Close(ctx context.Context) error {
 	return err
 }
 
-// getter reads a queue with basic.get. An auto-delete queue must not be consumed: when the consumer
-// leaves, even by a crash, the source deletes the queue with the messages that it still has.
+// getter reads a queue with basic.get. It is needed for auto-delete queues: with basic.consume, the source would
+// delete the queue and its remaining messages as soon as the consumer stopped or crashed.
 type getter struct {
 	ch       *amqpclient.Channel
 	queue    string
@@ -161,8 +161,8 @@ func (g *getter) Cancel() error {
 
 func (g *getter) Close(ctx context.Context) error { return g.ch.Close(ctx) }
 
-// lastOffset returns the offset of a stream's newest message, or -1 if it is empty. AMQP has no method for that,
-// so it reads the last chunk, which the broker sends in full before it confirms the cancellation.
+// lastOffset returns the offset of a stream's newest message, or -1 for an empty stream. AMQP cannot query this, so
+// lastOffset consumes the last chunk, which the broker delivers in full before it confirms basic.cancel.
 func lastOffset(ctx context.Context, conn *amqpclient.Conn, stream string, hasMessages bool) (last int64, err error) {
 	const largestChunk = 1<<16 - 1
 	source, err := forward.FromQueue(conn, forward.Subscription{Queue: stream, Arguments: wire.Table{streamOffset: "last"}})(ctx, largestChunk, false)

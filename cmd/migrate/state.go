@@ -34,13 +34,13 @@ type record struct {
 	Moved      int64 // distinct messages
 	Duplicates int64 // found by earlier comparisons
 	NextOffset int64 // stream offset below which all messages are copied
-	Requeues   int64 // passes that may have returned messages to the source
+	Requeues   int64 // number of passes that may have requeued messages at the source
 
 	Conversion string `json:",omitempty"` // why moved messages may have been converted between protocols
 	Raised     bool   `json:",omitempty"` // the temporary policy may exist at the source
 
-	// Earlier releases do not write these.
-	Ledger       *ledger // like Before, but Warren's ledger; nil if it had none
+	// State files from earlier releases lack these fields.
+	Ledger       *ledger // baseline of the queue's ledger in Warren, like Before; nil if there was none
 	Skipped      int64   // stream offsets that were missing between the copied messages
 	AcceptedGaps int64   // undelivered offsets that the operator has accepted
 	CopiedLength *int64  // the source stream's length when it was last fully copied

@@ -18,7 +18,7 @@ var errSilentStream = errors.New("the source does not deliver its newest message
 // countStream replaces the stream's length in j.source with the number of messages that are not copied yet.
 func (v *mover) countStream(ctx context.Context, j *job) (err error) {
 	if j.problem == errSilentStream.Error() {
-		return errSilentStream // without another wait
+		return errSilentStream // do not wait for the stream again
 	}
 	j.streamLength = j.source.messages
 	j.lastOffset, err = lastOffset(ctx, v.from, j.name, j.streamLength > 0)
@@ -37,17 +37,17 @@ func (v *mover) countStream(ctx context.Context, j *job) (err error) {
 	case j.lastOffset+1 < j.NextOffset:
 		return errors.New("it ends before the offset that was already copied, so it may have been declared again; copy it with --queues and a new --state file")
 	}
-	stored := cmp.Or(j.streamLength, math.MaxInt64) // fewer than the offsets suggest, if retention has removed some
+	stored := cmp.Or(j.streamLength, math.MaxInt64) // lower than the offsets suggest if retention has removed messages
 	j.source.messages = min(j.lastOffset+1-j.NextOffset, stored)
 	return nil
 }
 
-// streamProgress follows the offsets of one pass. It advances only over messages that Warren has confirmed without a gap.
+// streamProgress tracks the offsets of one pass. It never advances past a message that Warren has not confirmed.
 type streamProgress struct {
 	progress  record
 	confirmed map[uint64]bool // confirmed tags that follow an unconfirmed one
 
-	mu       sync.Mutex // send runs on the receiving goroutine
+	mu       sync.Mutex // needed because send() runs on the receiving goroutine
 	inFlight []streamDelivery
 }
 
@@ -76,12 +76,12 @@ func (s *streamProgress) confirm(tags []uint64) {
 
 // advance records that the message at an offset of a stream was copied. Offsets must ascend.
 func (r *record) advance(offset int64) {
-	if r.NextOffset > 0 { // retention may have removed the start
+	if r.NextOffset > 0 { // a gap at the start may be due to retention
 		r.Skipped += offset - r.NextOffset
 	}
 	r.NextOffset = offset + 1
 	r.Moved++
 }
 
-// gaps counts the stream offsets that the source did not deliver. Gaps at either end show only in the stream's length.
+// gaps counts the offsets that the source did not deliver. Leading and trailing gaps are inferred from the length.
 func (j *job) gaps() int64 { return max(j.Skipped, j.streamLength-j.Moved-j.source.messages) }

@@ -53,10 +53,10 @@ func (t totals) all() int64 {
 	return max(t.Messages.n, t.Ready.n+t.Unacked.n+t.Scheduled.n+t.DeadLetters.n)
 }
 
-// withheld counts the messages that no consumer can get: pending dead letters, and those that are not due.
+// withheld counts the messages that cannot be consumed: pending dead letters and scheduled messages not yet due.
 func (t totals) withheld() int64 { return t.all() - t.Ready.n - t.Unacked.n }
 
-// totalsQuery bypasses RabbitMQ's statistics database, which lags and can be turned off.
+// totalsQuery returns a query string that bypasses RabbitMQ's statistics database, which lags and can be disabled.
 // A classic queue then reports its current counts, and a quorum queue its latest sample.
 func (b *broker) totalsQuery() string {
 	if b.isWarren() {
@@ -67,8 +67,8 @@ func (b *broker) totalsQuery() string {
 
 // sourceQueues lists the selected queues with their totals. Streams have no totals.
 //
-// RabbitMQ's list of totals silently omits slow queues, and fails if a node stops. It therefore does not decide
-// which queues exist, and the queues that it lacks are queried one by one.
+// RabbitMQ's totals listing silently omits slow queues, and fails if a node stops. That listing is therefore not
+// used to determine which queues exist, and any queue missing from it is queried individually.
 func (m *Migration) sourceQueues(ctx context.Context) ([]listedQueue, error) {
 	queues, err := m.source.queues(ctx)
 	if err != nil {
@@ -102,12 +102,12 @@ func (m *Migration) sourceQueues(ctx context.Context) ([]listedQueue, error) {
 	return queues, nil
 }
 
-// isSampled reports whether the source's length of a queue can be up to sampleInterval old.
+// isSampled reports whether the queue length reported by the source can be up to sampleInterval old.
 func (m *Migration) isSampled(j *job) bool {
 	return !m.source.isWarren() && (j.isStream() || j.listed.Type == "quorum")
 }
 
-// awaitTotals updates the jobs' totals after the last move. It waits while a sample may predate that move.
+// awaitTotals updates the jobs' totals, waiting until the source's samples are newer than the last moved message.
 func (m *Migration) awaitTotals(ctx context.Context) error {
 	for began := time.Now(); ; {
 		waited := time.Since(began)

@@ -24,9 +24,9 @@ func (m *Migration) temporaryNameFor(q queueName) string {
 	return fmt.Sprintf("%s.%x", m.temporaryName(), sum[:12])
 }
 
-// createUser adds the Warren user that publishes the messages, unless the operator named one.
-// A user of its own survives the import, needs no password from the operator, and has the impersonator tag,
-// without which Warren refuses messages that carry their original user-id.
+// createUser creates a temporary Warren user to publish the messages, unless the operator specified a user.
+// A dedicated user is unaffected by the import, needs no password from the operator, and has the impersonator tag.
+// Without that tag, Warren would reject messages that carry their original user-id.
 func (m *Migration) createUser(ctx context.Context) error {
 	if m.target.namedUser {
 		return nil
@@ -45,7 +45,7 @@ func (m *Migration) createUser(ctx context.Context) error {
 			continue
 		}
 		granted[j.vhost] = true
-		// A virtual host that could not be imported shows as a problem of its queues.
+		// If the virtual host could not be imported, the failure is reported for each of its queues.
 		if _, err := m.target.API.Put(ctx, control.Path("permissions", j.vhost, name), permissions); err != nil && !hasStatus(err, http.StatusBadRequest) {
 			return fmt.Errorf("cannot give the temporary user %s access to vhost %q: %w", name, j.vhost, err)
 		}
@@ -53,7 +53,7 @@ func (m *Migration) createUser(ctx context.Context) error {
 	return nil
 }
 
-// deleteUser also removes a user that a killed run left behind, because its name is the same.
+// deleteUser deletes the temporary user. This also cleans up after a killed run, because all runs use the same name.
 func (m *Migration) deleteUser(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()

@@ -12,14 +12,14 @@ const (
 	acceptRemedy = "; if that is expected, migrate again with --accept-missing"
 )
 
-// expectation describes a source queue before the run moved any messages. The result must account for all of them.
+// expectation describes a source queue at the start of the run. The result must account for all of its messages.
 type expectation struct {
 	messages int64 // including those that earlier runs moved
 	shared   bool  // other clients have consumed from the queue during this run
 	surveyed bool
 }
 
-// compare derives a queue's status from its latest counts. It also reports whether Warren's count is accounted for.
+// compare derives a queue's status from its latest counts, and reports whether the count in Warren is as expected.
 func (j *job) compare() (q QueueResult, matches bool) {
 	q = QueueResult{VHost: j.vhost, Name: j.name, Status: Complete, Moved: j.Moved, Duplicates: j.Duplicates}
 	switch t := j.listed.totals; {
@@ -60,7 +60,7 @@ func (q *QueueResult) add(status Status, note string) {
 	q.Note += note
 }
 
-// checkSource requires both AMQP and the HTTP API to show that the source has nothing left.
+// checkSource checks that the source queue is empty according to both AMQP and the HTTP API.
 func (j *job) checkSource(q *QueueResult) {
 	t := j.listed.totals
 	q.Remaining = max(t.all(), j.source.messages+t.Unacked.n)
@@ -88,7 +88,7 @@ func (j *job) checkSource(q *QueueResult) {
 	}
 }
 
-// reconcile accounts for the messages that the run found at the source, and that were neither moved nor left there.
+// reconcile reports the messages that disappeared from the source during the run without being moved.
 func (j *job) reconcile(q *QueueResult) {
 	switch gone := j.expected.messages - j.Moved - q.Remaining; {
 	case gone <= 0:
@@ -115,7 +115,7 @@ func (j *job) checkGaps(q *QueueResult) {
 	}
 }
 
-// checkTarget reports whether Warren accounts for the moved messages.
+// checkTarget reports whether the counts in Warren are consistent with the number of moved messages.
 func (j *job) checkTarget(q *QueueResult) (matches bool) {
 	reasons, lost := j.dropped()
 	if reasons != "" {

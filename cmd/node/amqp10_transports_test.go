@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// The message is larger than a frame, and than the client's frame size.
+// The message is large enough to span several frames in each direction.
 func TestAMQP10IsServedOnEveryTransport(t *testing.T) {
 	dir, ca := t.TempDir(), tlstest.NewCA(t)
 	files := tlsfiles.Files{Cert: filepath.Join(dir, "cert.pem"), Key: filepath.Join(dir, "key.pem"), CA: filepath.Join(dir, "ca.pem")}

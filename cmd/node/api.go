@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// StandAlone makes this node continue without the other nodes (see meta.StandAlone), and then stops it.
+// StandAlone reconfigures this node to run without the other nodes (see meta.StandAlone), and then stops it.
 func (n *Node) StandAlone(ctx context.Context) error {
 	err := n.cluster.Meta.StandAlone(ctx)
 	if err == nil {
@@ -42,7 +42,7 @@ func (n *Node) API() http.Handler { return n.management.Operator() }
 // Replicas returns this node's queue group replicas. test/sim compares them across nodes.
 func (n *Node) Replicas() []*group.Group { return n.cluster.Host.Groups() }
 
-// MQTTState returns the node's access to the replicated MQTT state. test/sim uses it.
+// MQTTState returns the store of the replicated MQTT state. test/sim uses it.
 func (n *Node) MQTTState() mqttstate.Store { return n.cluster.Meta.MQTT() }
 
 // Drain puts the node into maintenance mode until it is revived or restarted. It then serves no clients and leads no group.
@@ -57,8 +57,8 @@ func (n *Node) Close(name, reason string) bool { return n.clients.Close(name, re
 // Channels counts the channels of a user.
 func (n *Node) Channels(user string) int { return n.clients.UserChannels(user) }
 
-// Readiness is the check behind /healthz/ready. It returns nil if clients may be sent to this node
-// and a rolling restart may go on to the next node.
+// Readiness implements /healthz/ready. It returns nil if this node can take client traffic
+// and a rolling restart may proceed to the next node.
 func (n *Node) Readiness() error { return n.health.Readiness() }
 
 // Status returns this node's view of the cluster, including the leader of each queue.

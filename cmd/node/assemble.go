@@ -43,8 +43,8 @@ import (
 // metaGroup is the meta group's number among the Raft groups.
 const metaGroup = 0
 
-// lease is how long a leader may rely on a response from its followers. They wait at least Raft's heartbeat timeout of
-// 1 s before they elect another leader.
+// lease is how long a leader may assume that it still leads after its followers respond. Followers wait at least
+// Raft's heartbeat timeout of 1 s before they elect another leader.
 const lease = 700 * time.Millisecond
 
 // builder creates and starts a Node. It holds the components that the Node itself does not use after startup.
@@ -182,7 +182,7 @@ func (b *builder) assemblePeers(keys *security.Keys, incarnation, peerAddr strin
 	return b.assembleAlarms()
 }
 
-// openCall reports whether a node that has no cluster yet may call a gRPC method.
+// openCall reports whether a gRPC method may be called by a node that has not joined a cluster yet.
 func openCall(method string) bool { return strings.HasPrefix(method, "/warren.v1.Bootstrap/") }
 
 func (b *builder) assembleMeta(peerAddr string) (err error) {
@@ -241,8 +241,8 @@ func (b *builder) assembleAlarms() (err error) {
 	return err
 }
 
-// announceAlarms sends this node's alarms to its peers. During a disk alarm, the node leads no group that another node can
-// lead, so publishing continues while a majority has free space.
+// announceAlarms sends this node's alarms to its peers. During a disk alarm, the node gives up leadership wherever
+// another node can take over, so publishing continues as long as a majority of nodes has free disk space.
 func (n *Node) announceAlarms(k alarm.Kind) {
 	flags := uint32(k)
 	if n.ineligible.Is(nodestate.ShuttingDown) {

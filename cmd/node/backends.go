@@ -96,7 +96,7 @@ type backends struct {
 	auth   *Auth
 	logger *slog.Logger
 	made   map[Backend]auth.Backend
-	caches map[Backend]auth.Backend // by cached backend
+	caches map[Backend]auth.Backend // keyed by the backend behind the cache
 }
 
 // steps creates the backend chains for messaging clients and for the HTTP API.
@@ -128,8 +128,8 @@ func (b *backends) chain(of []Step) (steps []auth.Step, err error) {
 	return steps, nil
 }
 
-// get returns a backend. If that is a cache, cached names the backend behind it. The internal backend is nil and is
-// never cached, because a direct lookup is cheaper and user changes must apply at once.
+// get returns the backend of the given kind. For Cached, the second argument selects the underlying backend. The
+// internal backend is returned as nil and never cached: a direct lookup is cheaper, and user changes must apply at once.
 func (b *backends) get(which, cached Backend) (auth.Backend, error) {
 	if which == Cached && cached == Internal {
 		which = Internal

@@ -18,15 +18,15 @@ import (
 )
 
 const (
-	// groupsPerNodeMax keeps a typing error from exhausting memory: each group has its own Raft instance.
+	// groupsPerNodeMax keeps a mistyped setting from exhausting memory, since each group has its own Raft instance.
 	groupsPerNodeMax = 1024
-	// stallTimeoutMin is longer than an fsync on a healthy disk, which must not stop the node.
+	// stallTimeoutMin is long enough that a normal fsync on a healthy disk cannot stop the node.
 	stallTimeoutMin = 100 * time.Millisecond
 )
 
-// Check reports every setting that would stop Run during startup. Unlike Validate, it reads
+// Check reports every setting that would make Run fail during startup. Unlike Validate, it reads
 // certificates and keys and resolves the node's own addresses. It does not use the data directory or the
-// configured ports, so it can run beside the node.
+// configured ports, so it is safe to call while the node is running.
 func (c Config) Check() error {
 	if err := c.Validate(); err != nil {
 		return err
@@ -134,7 +134,7 @@ func (c *Config) checkListeners() error {
 	return err
 }
 
-// addListeners appends the addresses of listeners to all. It checks that each one belongs to this machine and that
+// addListeners appends the listeners' addresses to the given slice. It checks that each address is local and that
 // no two share a port.
 func (c *Config) addListeners(all []boundAddress, listeners ...listenerSetting) ([]boundAddress, error) {
 	var errs []error

@@ -129,8 +129,8 @@ type Config struct {
 	DiskFreeLimit alarm.Limit
 	MemoryLimit   func(bytes uint64)
 
-	// StallTimeout is how long the disk may stall before the node exits. Default: 60 s. Leadership moves away after 1
-	// s.
+	// StallTimeout is how long the disk may stall before the node exits. Default: 60 s.
+	// The node gives up its leaderships much sooner, after 1 s.
 	StallTimeout time.Duration
 
 	// CacheBytes is the size of the log's memory cache. Default: 48 MiB.
@@ -216,7 +216,7 @@ type Auth struct {
 // Nowhere, as a listen address, disables the plain TCP listener.
 const Nowhere = "none"
 
-// World holds a node's access to everything outside its process, so that a simulation can replace it. Zero values
+// World holds a node's external dependencies, so that a simulation can replace them. Zero values
 // select the real implementations.
 type World struct {
 	// Identity opens the data directory.

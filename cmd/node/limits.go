@@ -14,8 +14,8 @@ import (
 // spareFiles is the number of file descriptors reserved for the log, cluster connections, snapshots and HTTP.
 const spareFiles = 4096
 
-// withinFiles lowers the connection limits to fit the open file limit, which is 0 if unknown. If the log could not open
-// its next segment, the node would stop.
+// withinFiles lowers the connection limits to fit the open file limit (0 if unknown). Otherwise clients could use up
+// all file descriptors, and the node would stop when the log failed to open its next segment.
 func (c Config) withinFiles(most uint64) Config {
 	if most == 0 {
 		return c

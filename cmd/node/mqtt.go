@@ -27,7 +27,7 @@ func (b *builder) startMQTT(p *parts, broker *core.Broker) (listener.Handler, er
 	return server.Serve, nil
 }
 
-// yieldClientID serves another node's takeover of an MQTT client ID.
+// yieldClientID handles another node's request to take over an MQTT client ID.
 func (f *frontEnds) yieldClientID(ctx context.Context, vhost, clientID string, rank uint64) bool {
 	server := f.mqtt.Load()
 	return server == nil || server.Yield(ctx, vhost, clientID, rank)
@@ -38,7 +38,8 @@ func (b *builder) mqttConverter() convert.Converter {
 	return convert.Converter{Exchange: settings.Exchange, Sparkplug: settings.Sparkplug}
 }
 
-// mqttJanitor publishes wills. The MQTT state belongs to the cluster, so it runs even on a node without MQTT clients.
+// mqttJanitor returns the janitor, which publishes will messages. MQTT state is cluster-wide, so the janitor runs even
+// on a node without MQTT clients.
 func (b *builder) mqttJanitor(broker *core.Broker) *janitor.Janitor {
 	store, publisher := b.cluster.Meta.MQTT(), janitor.Publisher{Broker: broker, Users: b.logins.Checker, Converter: b.mqttConverter()}
 	return janitor.New(janitor.Config{Store: store, Leads: store.Leads, Publish: publisher.Publish, Logger: b.cfg.Logger})

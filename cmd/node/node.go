@@ -118,15 +118,15 @@ func (n *Node) run(ctx context.Context, afterReset bool) error {
 	return err
 }
 
-// abandonStop ends a stop that has timed out, and returns its error. Raft may still be running, so the stores are
-// closed in the background once all parts have stopped. If the process exits first, the next start recovers as it does
-// after a crash.
+// abandonStop gives up on a shutdown that has timed out, and returns the error. Raft may still be running, so the
+// stores are closed in the background once all components have stopped. If the process exits first, the next start
+// performs normal crash recovery.
 func (n *Node) abandonStop(p *parts, timeout error) error {
 	if n.disk.Stalled() {
 		timeout = fmt.Errorf("%w: %w", timeout, diskwatch.ErrStalled)
 	}
 	err := fmt.Errorf("stopped without closing the data directory: %w", timeout)
-	if n.resetter.Pending() { // a running part could write into the new data directory
+	if n.resetter.Pending() { // a component that is still running could write to the emptied data directory
 		err = fmt.Errorf("the reset or join was not completed; restart the node and repeat the command: %w", err)
 	}
 	go func() {

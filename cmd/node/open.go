@@ -123,8 +123,8 @@ func (b *builder) openDisk() (err error) {
 	return b.stores.Open()
 }
 
-// withRecoveryAdvice adds the remedy to an error about corruption that stops the node. In most cases the next start
-// repairs it.
+// withRecoveryAdvice adds advice for the operator to a fatal corruption error. In most cases, restarting the node
+// repairs the corruption.
 func (n *Node) withRecoveryAdvice(err error) error {
 	if !errors.Is(err, meta.ErrCorrupt) && !errors.Is(err, log.ErrCorrupt) {
 		return err

@@ -31,7 +31,7 @@ func newParts(logger *slog.Logger) *parts {
 	return &parts{logger: logger, failed: make(chan error, 1)}
 }
 
-// start runs a component until stopAll. If it returns earlier, the node stops.
+// start runs a component until stopAll is called. If the component returns before that, the node stops.
 func (p *parts) start(name string, run func(context.Context) error) {
 	ctx, stop := context.WithCancel(context.Background())
 	one := &part{name: name, stop: stop, done: make(chan struct{})}
@@ -56,7 +56,7 @@ func (p *parts) start(name string, run func(context.Context) error) {
 	}()
 }
 
-// startStore is start for a part that Raft reads and writes.
+// startStore is like start, but for a store that Raft reads and writes.
 func (p *parts) startStore(name string, run func(context.Context) error) {
 	p.start(name, run)
 	p.running[len(p.running)-1].store = true
@@ -71,8 +71,8 @@ func (p *parts) failure() error {
 	return nil
 }
 
-// stopAll stops the parts in reverse order and waits for each, within one time limit for all of them. At the limit,
-// it signals all remaining parts except the stores, and returns an error. The caller must then call finishStopping.
+// stopAll stops the parts in reverse order, waiting for each, under one overall timeout. On timeout, it cancels all
+// remaining parts except the stores, and returns an error. The caller must then call finishStopping.
 func (p *parts) stopAll(within time.Duration) error {
 	deadline := time.NewTimer(within)
 	defer deadline.Stop()

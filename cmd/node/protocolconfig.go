@@ -20,8 +20,8 @@ import (
 
 // Protocols configures the optional protocols. With the zero value they are off, until rabbitmq-plugins turns them on.
 type Protocols struct {
-	// Plugins are turned on with their default ports. A listener address also turns its protocol on, but
-	// opens no other port.
+	// Plugins lists the plugins to enable on their default ports. Setting a listener address also enables
+	// the protocol, but only on that address.
 	Plugins []string
 
 	STOMP, MQTT       Listeners
@@ -30,12 +30,12 @@ type Protocols struct {
 	MQTTSettings      mqtt.Config      // zero: mqtt.DefaultConfig
 	MQTTLimits        mqttstate.Limits // limits the replicated state; must be the same on all nodes
 
-	// Origins are the web pages that may open a WebSocket, unless the protocol has its own list.
+	// Origins lists the web origins that may open a WebSocket, unless the protocol has its own list.
 	Origins []string
 	// NoManagementWebSockets removes the /ws paths from the management port.
 	NoManagementWebSockets bool
 
-	// Invalid holds, by plugin, the errors in settings that could not be read. Such a plugin does not start.
+	// Invalid maps a plugin to the errors from parsing its settings. A plugin with an entry does not start.
 	Invalid map[string]error
 }
 
@@ -81,7 +81,7 @@ func (p *Protocols) transports() []transport {
 	}
 }
 
-// enablingFlags maps each plugin that the configuration enables to the flag of an enabling setting.
+// enablingFlags maps each configured plugin to the flag name of a setting that enables it.
 func (p *Protocols) enablingFlags() map[string]string {
 	flags := make(map[string]string)
 	for _, name := range p.Plugins {
@@ -112,8 +112,8 @@ func (p Protocols) withDefaults() Protocols {
 	return p
 }
 
-// requiredPlugins returns the plugins that a flag or a WARREN_* variable turns on. The node does not start without them.
-// It does start without a plugin that a file turns on, because earlier releases started with such files and ignored them.
+// requiredPlugins returns the plugins enabled by a flag or a WARREN_* variable. If one fails, the node does not start.
+// Plugins enabled in a file are not required, because earlier releases ignored those settings and started anyway.
 func (c *Config) requiredPlugins() (names []string) {
 	for name, flag := range c.Protocols.enablingFlags() {
 		if c.origin(flag).Place == "" {
@@ -139,7 +139,7 @@ func (c *Config) protocolPorts() (ports []protocolPort) {
 		}
 		secure := plain
 		secure.Protocol, secure.Title, secure.Addresses, secure.TLS = t.flag+"/ssl", t.title+" TLS", t.TLSListen, new(c.TLS)
-		// stomp.py reads and writes one TLS socket from two threads, and can lose its CONNECT frame while a ticket arrives.
+		// stomp.py uses one TLS socket from two threads, and can lose its CONNECT frame when a TLS session ticket arrives.
 		secure.TLS.NoSessionTickets = t.flag == "stomp"
 		if t.web != nil {
 			plain.Protocol, secure.Protocol = "http/"+t.flag, "https/"+t.flag
@@ -161,7 +161,7 @@ func (c *Config) protocolPorts() (ports []protocolPort) {
 	return ports
 }
 
-// markClashes marks each port whose address is not local or belongs to an earlier listener.
+// markClashes marks a port as invalid if its address is not local or is already used by an earlier listener.
 func (c *Config) markClashes(ports []protocolPort) {
 	taken, _ := c.addListeners(nil, c.coreListeners()...) // Check reports these errors
 	for i := range ports {
@@ -200,7 +200,7 @@ func (p *Protocols) webSocketOptions(protocol string) listener.WebSocketOptions 
 	return o
 }
 
-// invalidPlugins returns, by plugin, the errors in its settings other than its ports.
+// invalidPlugins returns the configuration errors of each plugin, excluding port errors.
 func (p *Protocols) invalidPlugins() map[string]error {
 	invalid := map[string]error{
 		plugins.STOMP: p.STOMPSettings.Validate(), plugins.WebSTOMP: p.webSocketOptions(plugins.STOMP).Validate(),
@@ -212,7 +212,7 @@ func (p *Protocols) invalidPlugins() map[string]error {
 	return invalid
 }
 
-// checkRequiredPlugins reports the errors in the optional protocols that stop the node.
+// checkRequiredPlugins reports the plugin errors that prevent the node from starting.
 func (c *Config) checkRequiredPlugins() error {
 	return cmp.Or(c.Protocols.webSocketOptions(plugins.WebAMQP).Validate(), c.pluginErrors(c.requiredPlugins()))
 }
@@ -242,8 +242,8 @@ func (c *Config) pluginErrors(names []string) error {
 	return errors.Join(errs...)
 }
 
-// CheckPlugins reports the non-fatal errors in the optional protocols, which Check omits. enabled holds the errors of
-// plugins that a file turns on, and disabled holds those of plugins that are off.
+// CheckPlugins reports the non-fatal plugin errors, which Check omits. The first result covers plugins enabled in a
+// configuration file, and the second covers disabled plugins.
 func (c Config) CheckPlugins() (enabled, disabled error) {
 	c = c.withDefaults()
 	on := plugins.WithDependencies(c.Protocols.Configured())

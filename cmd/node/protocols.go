@@ -17,10 +17,10 @@ import (
 type frontEnds struct {
 	server   *listener.Server
 	handlers map[string]listener.Handler // by plugin
-	mqtt     atomic.Pointer[mqtt.Server] // atomic because other nodes can call yieldClientID earlier
+	mqtt     atomic.Pointer[mqtt.Server] // atomic because other nodes can call yieldClientID during startup
 }
 
-// openPlugins binds the ports of the enabled protocols. It runs after the node's other ports are bound, which have priority.
+// openPlugins binds the ports of the enabled protocols. It runs last, so the node's core ports win any conflict.
 func (b *builder) openPlugins() (err error) {
 	c, p := &b.cfg, &b.cfg.Protocols
 	cfg := runner.Config{
@@ -44,7 +44,7 @@ func (b *builder) openPlugins() (err error) {
 		} {
 			cfg.Mounts = append(cfg.Mounts, runner.Mount{Plugin: m.plugin, Path: m.path, New: func() (*listener.WebSocket, error) {
 				ws, err := b.newWebSocket(m.plugin)
-				return ws, errors.Join(p.Invalid[m.options], err) // an unreadable setting may be a restriction
+				return ws, errors.Join(p.Invalid[m.options], err) // fail closed: the invalid setting may restrict access
 			}})
 		}
 	} else {
@@ -56,8 +56,8 @@ func (b *builder) openPlugins() (err error) {
 	return err
 }
 
-// startPlugins creates the servers of all optional protocols, because a command can enable one at any time, and serves
-// those that are enabled.
+// startPlugins creates a server for every optional protocol, because rabbitmq-plugins can enable any of them at
+// runtime. It starts serving only the enabled protocols.
 func (b *builder) startPlugins(p *parts, broker *core.Broker, sockets *listener.Server, amqp listener.Handler) error {
 	stompConfig := validOr(b.cfg.Protocols.STOMPSettings, stomp.DefaultConfig())
 	stompConfig.ServerInfo = b.cfg.Product + "/" + b.cfg.ProductVersion
@@ -78,7 +78,7 @@ func (b *builder) startPlugins(p *parts, broker *core.Broker, sockets *listener.
 	return nil
 }
 
-// validOr replaces invalid settings, so that the node can start. The affected plugin stays off.
+// validOr returns the defaults if the settings are invalid, so that the node can start. The affected plugin stays off.
 func validOr[T interface{ Validate() error }](settings, defaults T) T {
 	if settings.Validate() != nil {
 		return defaults

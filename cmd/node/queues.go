@@ -29,7 +29,7 @@ import (
 func (b *builder) assembleQueues(incarnation string) (err error) {
 	b.cluster.Liveness = b.newLiveness()
 	b.conns.WatchDead(func(id string) {
-		if !b.conns.Up(id) { // a connected node has restarted, and Dead would mark its new process
+		if !b.conns.Up(id) { // if connected, the node has restarted; do not mark its new process dead
 			b.cluster.Liveness.Dead(id)
 		}
 	})
@@ -135,10 +135,10 @@ func (b *builder) assembleEdge(hexIncarnation string) error {
 	return nil
 }
 
-// lead serves a group that this node leads, once it knows that no forced recovery has made its replica stale.
+// lead serves a group that this node leads, after verifying that no forced recovery has made the local replica stale.
 func (b *builder) lead(ctx context.Context, g *group.Group, term uint64) {
 	select {
-	case <-b.clock.Ready(): // follows the meta group's Ready
+	case <-b.clock.Ready(): // the clock becomes ready after the meta group does
 	case <-ctx.Done():
 		return
 	}
@@ -158,8 +158,8 @@ func (b *builder) newLiveness() *cluster.Liveness {
 	return l
 }
 
-// current returns when this node has applied every acknowledged change of the metadata. It has
-// no timeout of its own: a dead-lettered message that gave up could be overtaken by the next one.
+// current blocks until this node has applied every acknowledged metadata change. It has no timeout
+// of its own, because a dead-lettered message that timed out here could be overtaken by the next one.
 func (b *builder) current(ctx context.Context) error {
 	return b.cluster.Meta.Lease().Await(ctx, time.Now())
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// A node without a cluster accepts no admin commands, so it must give up by itself.
+// A node that has not joined a cluster accepts no admin commands, so a failing join must time out.
 func TestJoinTimeoutRestartsAsSingleNode(t *testing.T) {
 	var at [4]string
 	for i := range at {

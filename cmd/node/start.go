@@ -86,7 +86,7 @@ func (b *builder) startQueues(p *parts) {
 	p.start("queue groups", b.cluster.Host.Run)
 	p.start("edge", b.edge.Run)
 	p.start("definitions", b.definitions.Run)
-	// The outboxes precede the core, so that the events of the connections that a shutdown closes are still sent.
+	// Start the outboxes before the core, so that they can still send events for connections closed at shutdown.
 	b.eventExchange.Watch()
 	forEvents, forTraces := outboxes.Targets(b.routes, b.edge, b.cluster.Alarms)
 	p.start("events", func(ctx context.Context) error { return b.outboxes.Events.Run(ctx, forEvents) })
@@ -103,8 +103,8 @@ func (b *builder) startQueues(p *parts) {
 // joinTimeout is how long a node searches for the cluster after a join command. It accepts no admin commands meanwhile.
 const joinTimeout = time.Minute
 
-// awaitCluster returns when the node belongs to a cluster or must stop. An empty node that cannot find the cluster of a
-// join command restarts as a single-node cluster.
+// awaitCluster blocks until the node belongs to a cluster or must stop. If an empty node cannot find the cluster that
+// join_cluster named, the node restarts as a single-node cluster.
 func (b *builder) awaitCluster(ctx context.Context, p *parts) error {
 	if !b.discovery.Joining {
 		return p.waitFor(ctx, b.cluster.Meta.Formed())
@@ -122,7 +122,7 @@ func (b *builder) awaitCluster(ctx context.Context, p *parts) error {
 	return b.resetter.Schedule(datadir.Plan{Alone: true}, true)
 }
 
-// stopWhenFenced ends the node when another process is found to be running in its place.
+// stopWhenFenced stops the node if another process turns out to be running with the same node identity.
 func (b *builder) stopWhenFenced(ctx context.Context) error {
 	cause := b.conns.AwaitFenced(ctx)
 	if cause == nil {

@@ -35,7 +35,7 @@ func (g gatedTerm) SetUint64(key []byte, value uint64) error {
 	return g.StableStore.SetUint64(key, value)
 }
 
-// watchedFolder reports that the data directory was released, which is the last step of a stop.
+// watchedFolder signals when the data directory is released, which is the last step of shutdown.
 type watchedFolder struct {
 	Identity
 	released chan struct{}
@@ -46,7 +46,7 @@ func (w watchedFolder) Close() error {
 	return w.Identity.Close()
 }
 
-// Raft panics if a store fails, so a replica that is late to stop must still have its stores.
+// Raft panics if a store fails, so the stores must stay open for a replica that stops late.
 func TestAStopThatTimesOutKeepsTheStoresOpenForRaft(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/cluster/security"
 )
 
-// filesOver returns the TLS settings of an HTTP listener. Without its own certificate, it inherits those of the AMQP
-// listener. Its own requirements for client certificates always apply.
+// filesOver returns the TLS settings of an HTTP listener. A listener without its own certificate inherits the AMQP
+// listener's settings, but the HTTP listener's own client certificate requirements always apply.
 func filesOver(own, amqp tlsfiles.Files) tlsfiles.Files {
 	if own.Cert != "" {
 		return own

@@ -55,13 +55,13 @@ func (c Choices) Apply(change Change) Choices {
 	}
 }
 
-// Explicit returns the explicitly enabled plugins, given those that the configuration turns on.
+// Explicit returns the explicitly enabled plugins, by applying c to the plugins enabled in the configuration.
 func (c Choices) Explicit(configured []string) []string {
 	return union(c.Enabled, Without(configured, c.Disabled))
 }
 
-// Pruned drops the disabled plugins that the configuration does not turn on. Otherwise an old disable command would
-// override a later change of the configuration.
+// Pruned keeps a plugin in Disabled only if the configuration enables it. Otherwise an old disable command would
+// override a later configuration change.
 func (c Choices) Pruned(configured []string) Choices {
 	c.Disabled = among(c.Disabled, configured)
 	return c
@@ -72,8 +72,8 @@ func (c Choices) Equal(other Choices) bool {
 	return slices.Equal(c.Enabled, other.Enabled) && slices.Equal(c.Disabled, other.Disabled)
 }
 
-// Load reads the choices from a data directory. With an error it also returns what it could read. If the
-// disabled plugins are unknown, all count as disabled.
+// Load reads the choices from a data directory. On error, it also returns a partial result. If the list of
+// disabled plugins is unreadable, all optional plugins are treated as disabled.
 func Load(dir string) (Choices, error) {
 	enabled, errEnabled := read(filepath.Join(dir, enabledFile))
 	disabled, errDisabled := read(filepath.Join(dir, disabledFile))
@@ -99,7 +99,7 @@ func read(file string) ([]string, error) {
 	return union(Parse(string(text))), err
 }
 
-// write replaces a file atomically. All users may read it, because root may write it for the node's user.
+// write replaces a file atomically. The file is world-readable, so that the node can read it even if root wrote it.
 func write(file string, names []string) error {
 	f, err := os.CreateTemp(filepath.Dir(file), filepath.Base(file)+".*")
 	if err != nil {

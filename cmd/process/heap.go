@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	touchBytes = 256 << 20 // maximum amount of idle heap to allocate again
-	touchPiece = 32 << 10  // gets pages of its own, and fits into most gaps between used pages
+	touchBytes = 256 << 20 // maximum amount of idle heap that releaseHeap reallocates
+	touchPiece = 32 << 10  // large enough for dedicated pages, small enough for most gaps between used pages
 )
 
 // ReleaseMemory returns unused heap and the resident pages of mapped files to the system.
@@ -19,9 +19,9 @@ func ReleaseMemory() {
 
 // releaseHeap returns all of the unused heap to the system.
 //
-// debug.FreeOSMemory alone may keep megabytes. It skips each chunk of 4 MiB that Go's scavenger has marked as empty,
-// until something in it is freed; and the scavenger searches a chunk only below its starting point.
-// So the idle heap is allocated once and freed again. It is not written to, and does not become resident.
+// debug.FreeOSMemory alone can leave megabytes unreleased. Go's scavenger searches a 4 MiB chunk only below its starting
+// point, marks the chunk as empty, and then skips it until something in it is freed. To clear these marks, releaseHeap
+// allocates the idle heap and frees it again. That memory is never written, so it does not become resident.
 func releaseHeap() {
 	runtime.GC() // the contents of a sync.Pool survive one collection
 	pieces := make([]strings.Builder, min(usableIdleHeap(), touchBytes)/touchPiece)
@@ -32,8 +32,8 @@ func releaseHeap() {
 	debug.FreeOSMemory()
 }
 
-// usableIdleHeap is how many bytes of pieces fit into the idle heap without growing it. Next to each
-// used page there may be a gap of three pages, which is too small for a piece.
+// usableIdleHeap returns how many bytes can be allocated in touchPiece units without growing the heap. It allows
+// for a gap of three pages next to each used page, because such a gap is too small for one unit.
 func usableIdleHeap() uint64 {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)

@@ -11,8 +11,8 @@ import (
 // releaseMapped releases the pages of read-only file mappings, such as BoltDB's. Otherwise every page that was
 // ever read stays resident. It is best effort.
 //
-// BoltDB may move its mapping at any time. So the advice is
-// MADV_PAGEOUT, which unlike MADV_DONTNEED cannot discard data that is now at that address.
+// BoltDB may remap its file at any time, so an address may hold other data by the time madvise runs.
+// releaseMapped therefore uses MADV_PAGEOUT, which, unlike MADV_DONTNEED, never discards data.
 func releaseMapped() {
 	mappings, err := os.ReadFile("/proc/self/maps")
 	if err != nil {

@@ -2,5 +2,5 @@
 
 package process
 
-// releaseMapped leaves the pages of mapped files to the system.
+// releaseMapped does nothing on this platform.
 func releaseMapped() {}

@@ -20,7 +20,7 @@ type definition struct {
 	fields map[string]any
 }
 
-// lists are the lists of a definitions file, with the fields that identify an entry in each.
+// lists names the top-level arrays of a definitions file, each with the fields that identify its entries.
 var lists = []struct {
 	name, noun string
 	key        []string
@@ -85,7 +85,7 @@ func (d definition) isParameter(component string) bool {
 	return d.list == "parameters" && d.text("component") == component
 }
 
-// String identifies the object. It has none of the fields that may hold a secret.
+// String returns an identifier for the object. It omits every field that may hold a secret.
 func (d definition) String() string {
 	var b strings.Builder
 	for _, list := range lists {
@@ -151,7 +151,7 @@ func (d definition) ends() (source, destination restore.Name) {
 		restore.Name{VHost: d.vhost(), Name: d.text("destination"), Exchange: d.text("destination_type") == "exchange"}
 }
 
-// isContent reports whether an application or an operator has put the object into a virtual host.
+// isContent reports whether d is virtual host content: a parameter, policy, exchange, queue or binding.
 func (d definition) isContent() bool {
 	return slices.Contains([]string{"parameters", "policies", "exchanges", "queues", "bindings"}, d.list)
 }
@@ -199,7 +199,7 @@ func withAutoDeleted(deleted map[restore.Name]bool, all []definition) map[restor
 	return gone
 }
 
-// choose returns the definitions in the scope, and those outside it that they need.
+// choose returns the definitions in the scope and, separately, their dependencies outside the scope.
 func (s scope) choose(all []definition) (inside, needed []definition) {
 	// Restoring a queue also restores the bindings that were deleted with it, such as those to a federation link's
 	// internal exchange.

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// effectCheck finds the definitions of a plan that would change existing queues without replacing them by name.
+// effectCheck finds the definitions in a plan, such as policies, that would change existing queues indirectly.
 type effectCheck struct {
 	*planner
 	before    *model
@@ -45,8 +45,8 @@ func (p *planner) checkEffects() {
 	c.checkQueueBindings()
 }
 
-// permits reports a change to an existing queue as the options require, and returns whether it stays in the plan.
-// --overwrite covers only changes that come from the selected part of the backup.
+// permits records a change to an existing queue as a warning or a conflict, depending on the options, and reports
+// whether the change stays in the plan. --overwrite allows only changes from the selected part of the backup.
 func (p *planner) permits(change string, selected bool) bool {
 	switch {
 	case p.opts.KeepDefinitions:
@@ -65,7 +65,7 @@ func (p *planner) changes(d definition) bool {
 	return !exists || !d.equal(old)
 }
 
-// checkPolicies reports whether it has removed a policy from the plan.
+// checkPolicies checks the plan's policies, and reports whether it removed any of them from the plan.
 func (c effectCheck) checkPolicies() bool {
 	after := newModel(c.cluster.definitions, c.cluster.exclusive, c.definitions)
 	changed := make(map[string]bool)
@@ -142,7 +142,7 @@ func (c effectCheck) checkParameters() {
 	}
 }
 
-// parameterEffect says what a parameter does, and to which queues and exchanges. affects is nil if there are none.
+// parameterEffect describes a parameter's effect and the affected queues and exchanges (nil if there are none).
 func (c effectCheck) parameterEffect(d definition) (verb string, affects func(restore.Name) bool) {
 	switch {
 	case d.isParameter(spec.VHostLimitsComponent):
@@ -160,7 +160,7 @@ func (c effectCheck) parameterEffect(d definition) (verb string, affects func(re
 	return "", nil
 }
 
-// checkExchangeBindings finds new bindings that lead to an existing queue that is not being restored.
+// checkExchangeBindings finds new bindings that would route messages to an existing queue outside the restore.
 func (c effectCheck) checkExchangeBindings() {
 	c.bindings = slices.DeleteFunc(c.bindings, func(d definition) bool {
 		_, destination := d.ends()
@@ -198,7 +198,7 @@ func (c effectCheck) checkPauses() {
 		old, exists := c.before.objects[q.Name]
 		switch {
 		case !q.Paused || !exists || c.deleted[q.Name] || old.fields["paused"] == true:
-		case c.cluster.queues[q.Name].State == restore.Partial: // an earlier run has already decided
+		case c.cluster.queues[q.Name].State == restore.Partial: // an earlier run already decided whether to pause the queue
 			c.queues[i].Paused = false
 		default:
 			c.queues[i].Paused = c.permits(fmt.Sprintf("the backup would pause the existing %v", q.Name), true)

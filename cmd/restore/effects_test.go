@@ -16,7 +16,7 @@ func parseDefinitions(text []byte) ([]definition, error) {
 	return e.definitions, err
 }
 
-// planFor plans the restore of queue "q". It takes the lists of two files, and puts all entries into virtual host "v".
+// planFor plans the restore of queue "q" from the backup's and the cluster's definitions, all in virtual host "v".
 func planFor(t *testing.T, saved, live string, opts Options) plan {
 	t.Helper()
 	parse := func(lists string) export {

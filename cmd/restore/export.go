@@ -37,7 +37,7 @@ func (d definition) isTypedBinding() bool {
 	return d.list == "bindings" && d.fields["typed_arguments"] != nil
 }
 
-// adapt prepares a backup for a cluster if only one of them has exact definitions.
+// adapt handles the case where the backup or the cluster, but not both, has exact definitions (see export.exact).
 func (e export) adapt(live export, queues []restore.Queue) error {
 	switch {
 	case !live.exact && slices.ContainsFunc(e.definitions, definition.isTypedBinding):
@@ -45,7 +45,7 @@ func (e export) adapt(live export, queues []restore.Queue) error {
 	case e.exact || !live.exact:
 		return nil
 	}
-	// If an existing object is equal in plain JSON, it supplies the argument types that the backup lacks.
+	// The backup lacks argument types, so take them from an existing object whose untyped JSON is equal.
 	existing, paused := make(map[string]definition), make(map[restore.Name]bool)
 	for _, d := range live.definitions {
 		if d.fields["typed_arguments"] != nil || d.fields["legacy_arguments"] != nil {
@@ -67,8 +67,8 @@ func (e export) adapt(live export, queues []restore.Queue) error {
 	return nil
 }
 
-// warnOfUntypedBindings names the new bindings from an inexact backup that have a number
-// that may have been a double, a decimal or a timestamp.
+// warnOfUntypedBindings warns about new bindings with an ambiguous numeric argument. In a backup without
+// argument types, a number may originally have been a double, a decimal or a timestamp.
 func (p *planner) warnOfUntypedBindings() {
 	if p.backup.exact {
 		return

@@ -69,8 +69,8 @@ func (p *plan) checkClusterLimits(c cluster) error {
 	return nil
 }
 
-// removed returns the queues and exchanges that the plan deletes, with the auto-delete exchanges that may disappear
-// with their bindings. The plan declares those again.
+// removed returns the queues and exchanges that the plan deletes, plus the auto-delete exchanges that may be deleted
+// as a result. The plan redeclares those exchanges.
 func (p *plan) removed(c cluster) map[restore.Name]bool {
 	deleted := make(map[restore.Name]bool)
 	for _, q := range p.deletions {
@@ -85,8 +85,8 @@ func (d definition) isSkippedExchange() bool {
 	return d.list == "exchanges" && (name == "" || strings.HasPrefix(name, "amq."))
 }
 
-// checkQueueLimits applies the same rules as the import. A virtual host without a limit gets the backup's limit only
-// after its queues are created. A virtual host that would exceed its limit gets none of its new queues.
+// checkQueueLimits checks max-queues the way the import does. A virtual host without a limit gets the backup's limit
+// only after its queues are created. If the new queues would exceed the limit, none of them is created.
 func (p *plan) checkQueueLimits(c cluster) error {
 	limits, queues, existing := make(map[string]int64), make(map[string]int64), make(map[string]bool)
 	deleted := make(map[[2]string]bool)

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/restore"
 )
 
-// lossHorizon is how soon a message must expire to count as lost. It covers the restore and the start of consumers.
+// lossHorizon is the time allowed for restoring and starting consumers. A message that expires sooner counts as lost.
 const lossHorizon = time.Hour
 
 // LossError lists the queues that would lose restored messages because the cluster differs from the backup.
@@ -34,7 +34,7 @@ type risk struct {
 	expiring                     bool          // a message's own TTL ends before the horizon
 }
 
-// findRisks compares the settings of the queues of a plan.
+// findRisks compares each planned queue's settings in the backup with its settings after the restore.
 func findRisks(p *plan, saved, live export) (risks []*risk) {
 	before, after := newModel(saved.definitions), newModel(live.definitions, p.definitions, p.bindings)
 	gaps := make(map[deadLetterRoutes]string) // many queues share one dead-letter exchange
@@ -78,7 +78,8 @@ func (r deadLetterRoute) targets(m *model) []restore.Name {
 
 type deadLetterRoutes struct{ saved, now deadLetterRoute }
 
-// gap names a queue that dead letters no longer reach. A route that was changed and leads to a queue has no gap.
+// gap describes a queue that dead letters would no longer reach, or returns "". It also returns "" if the dead-letter
+// route has been changed and the new route reaches any queue.
 func (r deadLetterRoutes) gap(before, after *model) string {
 	reached := make(map[restore.Name]bool)
 	for _, n := range r.now.targets(after) {

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// model computes the effective settings and the routes that a set of definitions results in.
+// model computes effective settings and routes from a set of definitions.
 type model struct {
 	objects  map[restore.Name]definition   // queues and exchanges
 	from     map[restore.Name][]definition // bindings by source, in order; a binding in two merged lists appears twice
@@ -100,7 +100,7 @@ func (m *model) settings(n restore.Name) queue.Settings {
 	return policy.Settings(queue.Settings{}, arguments, user, operator)
 }
 
-// effects returns the effective settings of a queue or an exchange that a policy can change, by policy key.
+// effects returns the effective values of a queue's or exchange's policy-controlled settings, by policy key.
 func (m *model) effects(n restore.Name) map[string]string {
 	arguments, user, operator := m.inputs(n)
 	effects := make(map[string]string)

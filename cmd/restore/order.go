@@ -2,11 +2,12 @@ package restore
 
 import "github.com/warrenmq/warren/broker/restore"
 
-// maxPasses bounds how often the file is read. It covers the 28 levels of common delay topologies.
+// maxPasses limits how many times the file is read. It is enough for the 28 levels of common delay topologies.
 const maxPasses = 32
 
-// loadOrder assigns queues to passes over the file. A restored queue may pass on dead letters or delayed messages at
-// once, so its targets are loaded in an earlier pass. Otherwise those messages would overtake the targets' backlogs.
+// loadOrder assigns queues to passes over the file. A restored queue may immediately forward dead letters or delayed
+// messages, so its target queues are loaded in an earlier pass. Otherwise forwarded messages would overtake the
+// targets' restored backlogs.
 type loadOrder struct {
 	model  *model
 	filled map[restore.Name]bool   // the queues that have records to load
@@ -20,7 +21,7 @@ func loadPasses(m *model, queues []restore.Queue) (passes [][]restore.Queue) {
 	for _, q := range queues {
 		o.filled[q.Name] = q.Records() > 0
 	}
-	// The first queue visited in a cycle is loaded last. That should be one whose messages leave without a consumer.
+	// In a cycle, the queue visited first is loaded last. So start with queues that forward messages on a TTL or delay.
 	for _, q := range queues {
 		if q.Exchange || m.settings(q.Name).MessageTTL.Set {
 			o.passOf(q.Name)

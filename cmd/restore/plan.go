@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/restore"
 )
 
-// plan lists the changes of a restore. Making one changes nothing.
+// plan lists the changes that a restore will make. Computing a plan has no side effects.
 type plan struct {
 	conflicts []string
 	warnings  []string
@@ -15,7 +15,7 @@ type plan struct {
 
 	deletions   []restore.Queue // queues and exchanges
 	definitions []definition
-	bindings    []definition // imported after the queues' restore has begun, so that no routed message takes a stream's offset
+	bindings    []definition // imported after the queues start restoring, so that a routed message cannot use up a stream offset
 	login       []definition // the user running the restore, imported last because its password may change
 	queues      []restore.Queue
 	passes      [][]restore.Queue // the same queues, in the order in which they are loaded
@@ -28,7 +28,7 @@ type cluster struct {
 	queues                    map[restore.Name]restore.Status // status of the queues being restored
 	defaultUser, defaultVHost string
 	maxImportBytes            int64
-	limits                    map[string]restore.Limit // by the name of the list that they apply to
+	limits                    map[string]restore.Limit // keyed by definitions list, such as "queues"
 }
 
 type planner struct {
@@ -142,7 +142,7 @@ func (p *planner) isUnusedDefault(d definition) bool {
 	return false
 }
 
-// addNeeded adds a definition outside the scope if it is missing. Other objects may rely on an existing one.
+// addNeeded adds a missing dependency from outside the scope. An existing one is kept, as other objects may rely on it.
 func (p *planner) addNeeded(d definition) {
 	old, exists := p.existing[d.String()]
 	switch {
@@ -153,8 +153,8 @@ func (p *planner) addNeeded(d definition) {
 	}
 }
 
-// keepBindings re-creates the cluster's own bindings of the deleted objects, and the auto-delete exchanges that
-// disappear with those bindings.
+// keepBindings plans to re-create the existing bindings of objects that the restore deletes, as well as any
+// auto-delete exchanges that are deleted along with those bindings.
 func (p *planner) keepBindings() {
 	if len(p.deletions) == 0 {
 		return

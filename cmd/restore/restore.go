@@ -237,7 +237,7 @@ func (r *run) apply(ctx context.Context, p *plan) error {
 	if err := r.warnOfDeletedQueues(ctx); err != nil {
 		return err
 	}
-	// Sessions follow their queues, because a session that has expired deletes its queue.
+	// Restore MQTT sessions after their queues, because an expired session deletes its queue.
 	if err := r.loadMQTT(ctx); err != nil {
 		return err
 	}
@@ -267,8 +267,8 @@ func (r *run) warnOfDeletedQueues(ctx context.Context) error {
 	return nil
 }
 
-// step calls one of the operations that take a list of queues, and records their states. It makes one request even
-// for no queues, because the node also checks the cluster level.
+// step runs a restore operation on a list of queues, and records their states. It sends a request even if the list
+// is empty, because the request also makes the node check the cluster level.
 func (r *run) step(ctx context.Context, operation string, queues []restore.Queue) (all restore.Report, err error) {
 	for more := true; more; more = len(queues) > 0 {
 		n := min(len(queues), restore.MaxQueues)
@@ -303,7 +303,7 @@ func (r *run) post(ctx context.Context, path, contentType string, body io.Reader
 	return report, nil
 }
 
-// importDefinitions returns only errors that stop the restore. One invalid entry must not block all messages.
+// importDefinitions returns only fatal errors, so that one invalid entry does not prevent restoring the messages.
 func (r *run) importDefinitions(ctx context.Context, list []definition) error {
 	if len(list) == 0 {
 		return nil

@@ -8,12 +8,12 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// ring is an exchange that divides its messages among its bindings, so each binding affects all others.
+// ring is an exchange that partitions messages across its bindings, so changing one binding affects all the others.
 type ring struct {
 	name                 restore.Name
 	kind                 string
 	saved, live, planned []definition // its bindings in the backup, the cluster and the plan
-	// The bindings of exclusive queues, in the backup and in the cluster.
+	// The number of bindings to exclusive queues, in the backup and in the cluster.
 	savedExclusive, liveExclusive int
 }
 
@@ -61,7 +61,7 @@ func (p *planner) planRing(r ring) []definition {
 	if r.kind != topology.ConsistentHash {
 		return r.planned
 	}
-	if len(r.live) > 0 { // otherwise they are created in this order
+	if len(r.live) > 0 { // without existing bindings, the creation order is already correct
 		for i, d := range order {
 			order[i] = d.with("reorder", true)
 		}
@@ -69,8 +69,8 @@ func (p *planner) planRing(r ring) []definition {
 	return order
 }
 
-// arrange keeps the fixed bindings in order, and inserts every other planned binding after its predecessor in the
-// backup.
+// arrange merges the planned bindings into `fixed`, whose order it keeps. Each added binding goes after the binding
+// that precedes it in the backup.
 func (r ring) arrange(fixed []definition) []definition {
 	isFixed, isPlanned := identities(fixed), identities(r.planned)
 	behind, predecessor := make(map[string][]definition), ""

@@ -16,8 +16,8 @@ import (
 const Format1Warning = "the backup has format 1, which clusters below level 4 write; " +
 	"it has no deduplication windows, unfinished MQTT QoS 2 exchanges or shovel progress"
 
-// checkFormat checks that the node can restore the backup. It runs before any request with fields that an older node
-// may not know.
+// checkFormat checks that the node can restore the backup. It must run first, because later requests have fields
+// that an older node may not recognize.
 func (r *run) checkFormat(ctx context.Context) error {
 	report, err := r.step(ctx, "check", nil)
 	if err != nil {
@@ -46,8 +46,8 @@ func (r *run) restoresCheckpoint(c *backup.Checkpoint) bool {
 	return r.scope.queue == "" && r.scope.has(restore.Name{VHost: c.VHost})
 }
 
-// pauseShovels stops the shovels whose progress is overwritten. A running shovel would treat its restored stream as
-// new, and forward all of it again.
+// pauseShovels pauses the shovels whose checkpoints the restore overwrites. A running shovel would treat the restored
+// stream as new, and forward all of its messages again.
 func (r *run) pauseShovels(ctx context.Context) error {
 	for _, c := range r.summary.Checkpoints {
 		if !r.Overwrite || c.Kind != workerstate.Shovel || !r.restoresCheckpoint(&c) {

@@ -93,10 +93,10 @@ func (r *run) reportMQTT(what string, c restore.Counts) {
 	}
 }
 
-// filter decides whether a record is sent, and whether it is the last one that must be read.
+// filter decides whether to send a record, and whether reading can stop after it.
 type filter func(backup.Record) (send, last bool)
 
-// upload reads the file again, and sends the chosen records to the node as a backup of their own.
+// upload rereads the file, and sends the records that pass the filter to the node, encoded as a separate backup.
 func (r *run) upload(ctx context.Context, phase string, choose filter) (restore.Report, error) {
 	copying, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -20,7 +20,7 @@ import (
 	"github.com/warrenmq/warren/cmd/bench"
 )
 
-// benchURLVariable keeps a password out of the process list.
+// benchURLVariable is an alternative to --url that keeps the password out of the process list.
 const benchURLVariable = "WARREN_BENCH_URL"
 
 // benchOptions are the flags of `warren bench`.
@@ -60,7 +60,7 @@ func benchCommand() *cobra.Command {
 	return cmd
 }
 
-// register defines the flags, which benchHelp describes. The short ones are RabbitMQ PerfTest's.
+// register defines the flags, which benchHelp describes. The short flags match those of RabbitMQ PerfTest.
 func (o *benchOptions) register(f *pflag.FlagSet) {
 	f.StringArrayVarP(&o.URLs, "url", "H", o.URLs, "Broker URLs")
 	f.StringVar(&o.caFile, "cacert", "", "Certificate authorities to trust")
@@ -146,8 +146,8 @@ func (o *benchOptions) loadTLS() (*tls.Config, error) {
 }
 
 func runBench(cmd *cobra.Command, o *benchOptions) error {
-	// A closed pipe must not end the process before it has deleted its queues. A second Ctrl-C ends it, but not
-	// immediately after the first, because timeout(1) and some other wrappers deliver each signal twice.
+	// Ignore SIGPIPE, so that the process can still delete its queues. A second Ctrl-C forces an exit, unless it comes
+	// right after the first, because timeout(1) and some other wrappers deliver each signal twice.
 	signal.Ignore(syscall.SIGPIPE)
 	defer context.AfterFunc(cmd.Context(), func() {
 		time.AfterFunc(time.Second, func() { signal.Reset(os.Interrupt, syscall.SIGTERM) })

@@ -30,7 +30,7 @@ const (
 	devManagement = 15672
 	// devMetrics is the first node's Prometheus port.
 	devMetrics = 15692
-	// devMaxOffset leaves room for nine nodes.
+	// devMaxOffset is the largest port offset that leaves valid ports for nine nodes.
 	devMaxOffset = 1<<16 - devMetrics - 9
 	// devStopTimeout is how long a node may take to stop before it is killed.
 	devStopTimeout = 25 * time.Second
@@ -47,7 +47,7 @@ type dev struct {
 	procs  []*devNode // by index
 	ended  chan *devNode
 
-	following atomic.Bool // warnings go to the terminal
+	following atomic.Bool // if set, node warnings are also printed to the terminal
 }
 
 type devNode struct {
@@ -150,8 +150,8 @@ func (d *dev) follow(ctx context.Context) error {
 	}
 }
 
-// lockDataDir locks the data directory. page is the address of the cluster's management UI. If the directory is already
-// locked, the error names the process that holds it.
+// lockDataDir locks the data directory. The page argument is the address of the management UI. If the directory is
+// already locked, the error names the process that holds the lock.
 func lockDataDir(data, page string) (*os.File, error) {
 	if err := os.MkdirAll(data, 0o750); err != nil {
 		return nil, err
@@ -214,7 +214,7 @@ func (d *dev) address(port int) string { return "127.0.0.1:" + strconv.Itoa(port
 
 func (d *dev) start(i int) error {
 	self, err := os.Executable()
-	if err != nil { // on Linux it needs /proc
+	if err != nil { // on Linux, finding the executable requires /proc
 		self, err = exec.LookPath(os.Args[0])
 	}
 	if err != nil {
@@ -317,7 +317,7 @@ func (d *dev) table(ctx context.Context) error {
 			n.name, s.AMQP, d.address(devManagement+n.index), d.address(devMetrics+n.index), s.Role(), s.Leads(), len(s.Groups), n.log)
 	}
 	d.protocolTable(w)
-	// Scripts wait for this line to learn that the cluster is ready, so it must keep its first words.
+	// Do not change the start of this line: scripts wait for it to detect that the cluster is ready.
 	fmt.Fprintln(w, "\nCtrl-C stops the cluster; its messages are kept for the next start.")
 	return w.Flush()
 }

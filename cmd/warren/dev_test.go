@@ -61,7 +61,7 @@ func TestDevSkipsProtocolPortsThatItCannotUse(t *testing.T) {
 	must(t, err)
 	defer busy.Close()
 	var out strings.Builder
-	d := dev{out: &out, offset: busy.Addr().(*net.TCPAddr).Port - 1884} // STOMP is then out of range
+	d := dev{out: &out, offset: busy.Addr().(*net.TCPAddr).Port - 1884} // this offset also puts the STOMP port out of range
 	flags := strings.Join(d.protocolFlags(&devNode{index: 1, name: "node2"}), " ")
 	if want := "--enabled-plugins rabbitmq_stomp,rabbitmq_mqtt,rabbitmq_web_amqp --stomp-listen none --mqtt-listen none"; flags != want {
 		t.Errorf("flags %s, want %s", flags, want)

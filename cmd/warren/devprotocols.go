@@ -17,8 +17,8 @@ var devProtocols = []struct {
 	port int
 }{{"STOMP", 61613}, {"MQTT", 1883}}
 
-// protocolFlags chooses a node's STOMP and MQTT addresses and returns its flags for them. A port that cannot be used
-// is skipped with a warning; the protocol is then still served over WebSocket.
+// protocolFlags chooses a node's STOMP and MQTT addresses and returns the corresponding flags. An unavailable port
+// is skipped with a warning, and its protocol is then served only over WebSocket.
 func (d *dev) protocolFlags(n *devNode) []string {
 	flags := []string{"--enabled-plugins", strings.Join([]string{plugins.STOMP, plugins.MQTT, plugins.WebAMQP}, ",")}
 	for _, p := range devProtocols {

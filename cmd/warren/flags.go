@@ -26,6 +26,6 @@ func checkCommandLines(cmd *cobra.Command) {
 	}
 }
 
-// takesSettings reports whether the flags of cmd are a node's settings. Start scripts override those
-// by appending flags, and an upgraded node must still start, so package config only warns.
+// takesSettings reports whether cmd's flags are node settings. For these, a repeated flag only causes a warning
+// (in package config), because start scripts override settings by appending flags and must work after an upgrade.
 func takesSettings(cmd *cobra.Command) bool { return cmd.Flags().Lookup("config") != nil }

@@ -48,7 +48,7 @@ func topicList() string {
 	return b.String()
 }
 
-// setHelp replaces the generated help of a command that accepts the flags of all settings.
+// setHelp replaces the generated help of a command, which would otherwise list a flag for every setting.
 func setHelp(cmd *cobra.Command, text string) {
 	cmd.SetHelpFunc(func(cmd *cobra.Command, _ []string) { fmt.Fprint(cmd.OutOrStdout(), text) })
 }

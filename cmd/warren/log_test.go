@@ -113,7 +113,7 @@ func TestVerifyFindsCorruptionOutsideTheLog(t *testing.T) {
 	}
 }
 
-// A corrupt meta store is kept beside its replacement. The replacement counts once resynchronization has begun.
+// A corrupt meta store is kept next to its replacement. Once resynchronization has begun, the replacement is verified.
 func TestVerifyReportsCorruptMetaStoreUntilResynchronized(t *testing.T) {
 	folder := writeLog(t)
 	must(t, os.WriteFile(filepath.Join(folder, "meta", "meta.db"), make([]byte, 64<<10), 0o600))

@@ -23,7 +23,7 @@ import (
 var version string
 
 func main() {
-	// The handler stays until the exit, so that a repeated signal cannot change the exit code.
+	// The signal handler stays installed until exit, so that a repeated signal cannot change the exit code.
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	if program, args, ok := asTool(os.Args); ok {
 		tool := ctl.Tool{Program: program, Version: buildinfo.Version(version), In: os.Stdin, Out: os.Stdout, Err: os.Stderr}

@@ -17,12 +17,12 @@ func setGCLimit(watermark uint64) {
 	}
 }
 
-// garbageFloor is the lowest Go memory limit. Operators set tiny watermarks to test the alarm, and the process would
-// then spend all its time collecting garbage.
+// garbageFloor is the minimum Go memory limit. Operators set tiny watermarks to test the alarm, and without a floor
+// the process would then spend all its time collecting garbage.
 const garbageFloor = 64 << 20
 
 // minHeadroom covers the resident pages of the executable, which count toward the watermark but not toward Go's
-// memory limit. With less, garbage alone raises the alarm on a small node.
+// memory limit. With less headroom, uncollected garbage could raise the memory alarm on a small node.
 const minHeadroom = 48 << 20
 
 // garbageLimit returns the Go memory limit. It leaves a tenth of the watermark, and at least minHeadroom, for memory
@@ -36,7 +36,7 @@ const (
 	spareEvery = 10 * time.Second // interval between heap checks
 	spareLeast = 16 << 20         // minimum spare bytes that justify a collection
 	spareShare = 8                // spare memory must also be at least 1/8 of the live heap
-	calmShare  = 4                // at most 1/4 of the spare memory may have been allocated since the last check
+	calmShare  = 4                // allocations since the last check must not exceed 1/4 of the spare memory
 )
 
 // heap holds the Go runtime's memory statistics, in bytes.

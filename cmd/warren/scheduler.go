@@ -13,20 +13,20 @@ import (
 	"github.com/warrenmq/warren/cluster/tick"
 )
 
-// A message passes through about ten goroutines on each node. While other CPUs are idle, Go wakes a thread at
-// almost every step, and at a moderate load that costs more than the work itself. A node therefore runs its
-// goroutines on one CPU at a time until it needs more. Blocking system calls still get threads of their own.
+// A message passes through about ten goroutines on each node. If other CPUs are idle, Go wakes a thread at almost
+// every handoff, and under moderate load these wakeups cost more than the work itself. A node therefore runs with
+// GOMAXPROCS=1 until it needs more CPU. Blocking system calls still get their own threads.
 const (
 	loadInterval  = 200 * time.Millisecond // aligned with the stall monitor, to share its wake-up
 	busyLoad      = 0.6                    // share of one CPU above which the node uses all CPUs
-	calmIntervals = 3                      // consecutive intervals at or below busyLoad before it returns to one
+	calmIntervals = 3                      // consecutive intervals at or below busyLoad before returning to one CPU
 )
 
-// parallelism decides whether the process needs more than one CPU. It starts with all of them.
+// parallelism decides whether the process needs more than one CPU. Initially, the process uses all CPUs.
 type parallelism struct{ calm int }
 
-// observe takes the number of CPUs that were used in the last interval, and whether the process read from disk.
-// A read takes no CPU time, but on one CPU all other goroutines would wait behind it.
+// observe records the last interval's load, in CPUs, and whether the process read from disk. Disk reads count as
+// busy although they use no CPU time, because on a single CPU they would delay all other goroutines.
 func (p *parallelism) observe(load float64, diskReads bool) {
 	p.calm = min(p.calm+1, calmIntervals)
 	if load > busyLoad || diskReads {
@@ -36,7 +36,7 @@ func (p *parallelism) observe(load float64, diskReads bool) {
 
 func (p *parallelism) single() bool { return p.calm == calmIntervals }
 
-// tuneScheduler adapts Go's scheduler to the load until ctx ends. Setting GOMAXPROCS turns it off.
+// tuneScheduler adapts Go's scheduler to the load until ctx ends. The GOMAXPROCS environment variable disables it.
 func tuneScheduler(ctx context.Context, running *sync.WaitGroup, logger *slog.Logger) {
 	if os.Getenv("GOMAXPROCS") != "" {
 		return

@@ -19,7 +19,7 @@ import (
 func TestGarbageIsCollectedBeforeTheWatermark(t *testing.T) {
 	for watermark, want := range map[uint64]int64{
 		1000 << 20: 900 << 20,
-		150 << 20:  102 << 20, // a tenth would not cover the executable
+		150 << 20:  102 << 20, // 10% headroom would not cover the executable's pages
 		100 << 20:  garbageFloor,
 		1 << 20:    garbageFloor,
 		0:          garbageFloor,

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// wallClock returns a clock for fault tests. It is off by the duration, such as "-48h", in the file
-// $CLOCK_OFFSET_DIR/<node name>. A missing file means no offset. Replace the file by renaming.
+// wallClock returns a clock for fault tests, offset by the duration (such as "-48h") stored in the file
+// $CLOCK_OFFSET_DIR/<node name>. A missing file means no offset. Update the file atomically, with a rename.
 func wallClock(node string) func() time.Time {
 	dir := os.Getenv("CLOCK_OFFSET_DIR")
 	if dir == "" {
@@ -26,7 +26,7 @@ func wallClock(node string) func() time.Time {
 		}
 		offset, parseErr := time.ParseDuration(strings.TrimSpace(string(text)))
 		if err := errors.Join(err, parseErr); err != nil {
-			panic(err) // the test would otherwise pass without its fault
+			panic(err) // otherwise the test would pass with no fault injected
 		}
 		return time.Now().Add(offset)
 	}

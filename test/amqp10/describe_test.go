@@ -10,7 +10,7 @@ import (
 	"github.com/Azure/go-amqp"
 )
 
-// past is the only time that scenarios send. Later times come from the broker's clock.
+// past is the only timestamp that scenarios send. Any later timestamp comes from the broker's clock.
 var past = time.Date(2020, 2, 3, 4, 5, 6, 789e6, time.UTC)
 
 func describeMessage(m *amqp.Message) string {

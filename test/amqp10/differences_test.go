@@ -2,7 +2,7 @@ package amqp10
 
 import "github.com/warrenmq/warren/test/compat/transcript"
 
-// failedOnce is how a recording shows one failed delivery, up to the next annotation.
+// failedOnce is the transcript fragment for a message with one failed delivery.
 const failedOnce = " DeliveryCount=uint32(1)} Annotations={x-delivery-count:int64(1) "
 
 var countRestarts = transcript.Difference{

@@ -31,8 +31,8 @@ func run(ctx context.Context, t *testing.T, argv ...string) string {
 	return string(out)
 }
 
-// program returns a scenario that records the output of a client program. The program gets the name of a case,
-// the scenario's prefix, and three URLs. The quorum queues $q and $dead and the stream $s exist.
+// program returns a scenario that records the output of a client program. The program's arguments are a case name,
+// the scenario's prefix, and three URLs. The quorum queues $q and $dead and the stream $s are declared first.
 func program(title, name string, url func(*cluster.Node) string, argv ...string) scenario {
 	return scenario{title + ": " + name, func(s *script) {
 		s.declareWithDeadLetters()
@@ -63,7 +63,7 @@ func programScenarios() (all []scenario) {
 	return all
 }
 
-// TestWarrenOnly uses Proton in place of Qpid JMS. It sends the frames that Qpid JMS sends for each feature.
+// TestWarrenOnly uses Proton to imitate Qpid JMS, sending the same frames as Qpid JMS for each feature.
 func TestWarrenOnly(t *testing.T) {
 	if *record != "" {
 		t.Skip("RabbitMQ lacks these features")

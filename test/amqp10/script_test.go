@@ -18,7 +18,7 @@ type script struct {
 	ctx context.Context
 }
 
-// declare creates a durable queue of a type. The arguments alternate between names and values.
+// declare creates a durable queue of the given type. The arguments are name, value pairs.
 func (s *script) declare(name, queueType string, arguments ...any) {
 	table := amqp091.Table{"x-queue-type": queueType}
 	for i := 0; i < len(arguments); i += 2 {

@@ -4,7 +4,7 @@ import (
 	"github.com/Azure/go-amqp"
 )
 
-// The descriptors of filters. Zero stands for the filter's name.
+// The descriptor codes of filters. Zero means that the filter's name is used as its descriptor.
 const (
 	byName                      = 0
 	sqlFilter                   = 0x120

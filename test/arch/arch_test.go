@@ -79,7 +79,7 @@ var mayImport = map[string][]string{
 	"test":        {"test", "cmd", "cluster", "broker"},
 }
 
-// alsoInTests widens the rule for _test.go files: an engine is tested over a real log.
+// alsoInTests lists extra imports allowed in _test.go files, so that an engine can be tested with a real log.
 var alsoInTests = []string{
 	"broker/transient", "broker/policy", "broker/quota", "broker/wire", "broker/wire10",
 	"cluster/internal/testkit", "cluster/peer/memconn", "cluster/membership/memnet", "cluster/log", "proto", "test",
@@ -148,8 +148,8 @@ func checkFile(t *testing.T, rel, path string) {
 	}
 }
 
-// rule returns the allowed imports of pkg: the entry of its longest prefix in mayImport, that prefix's internal
-// packages, and the wait package of its top-level folder.
+// rule returns the allowed imports of pkg: the mayImport entry with the longest matching prefix, that prefix's
+// internal packages, and the wait package in pkg's top-level directory.
 func rule(pkg string) (allowed []string, ok bool) {
 	for p := pkg; p != "."; p = filepath.Dir(p) {
 		if allowed, ok = mayImport[p]; ok {

@@ -13,7 +13,7 @@ func (l Limits) String() string {
 // boundsTable compares Warren's results with what the physical limits of the machine allow.
 func (r *Report) boundsTable() string {
 	l := r.Limits
-	confirm := l.Sync + 2*l.RoundTrip // from the client to the leader, and from the leader to a follower
+	confirm := l.Sync + 2*l.RoundTrip // two round trips: client to leader, and leader to follower
 	lines := [][]string{{"Workload", "Figure", "Physical limit", "Limit", "Warren", "Distance"}}
 	for _, b := range []struct {
 		workload string

@@ -136,7 +136,7 @@ func (t Topology) Bindings(queue int) []string {
 	return keys
 }
 
-// routingKeys returns the keys that one of several publishers cycles through.
+// routingKeys returns the routing keys that the given publisher cycles through.
 func (t Topology) routingKeys(publisher, publishers int) []string {
 	var keys []string
 	switch t.Routing {

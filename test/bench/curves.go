@@ -73,7 +73,7 @@ func RunCurves(ctx context.Context, progress io.Writer, report *Report, names []
 	return errors.Join(append(failures, ctx.Err())...)
 }
 
-// onCurve reports whether a broker is measured on a curve. To save time, NATS is left out of the two slowest.
+// onCurve reports whether a curve is measured for a broker. To save time, NATS skips the two slowest curves.
 func onCurve(b Broker, curve string) bool {
 	return (b.ID != IDNATS && b.ID != IDNATSSync) || (curve != curveQueues && curve != curveBacklog)
 }
@@ -158,12 +158,12 @@ func (c *curveRun) atRate(ctx context.Context, rate int) (Result, error) {
 	return r, err
 }
 
-// probe is the workload that runs beside many queues or connections.
+// probe returns the light workload that runs while the cluster has many queues or connections.
 func (c *curveRun) probe(name string, queues int) Workload {
 	return Workload{Name: name, Queues: queues, Size: kib, Window: openWindow, Rate: probeRate}.withDefaults(c.duration)
 }
 
-// grown notes in r if the cluster did not reach x in time.
+// grown marks r as stopped early if the cluster did not reach x queues, connections or messages in time.
 func (c *curveRun) grown(r *Result, x int) {
 	if c.reached < x {
 		r.X, r.Stopped = c.reached, fmt.Sprintf("did not reach %s within %.0f s", integer(x), c.stepLimit.Seconds())

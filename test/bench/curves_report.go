@@ -96,7 +96,7 @@ func (r *Report) CurveTable(curve string) string {
 	return markdownTable(lines, 2)
 }
 
-// kilobytesPerUnit returns the growth of all nodes' memory from the first sample to the last, per unit of X.
+// kilobytesPerUnit returns the cluster's memory growth from the first sample to the last, per unit of Result.X.
 func kilobytesPerUnit(samples []Result) float64 {
 	first, last := samples[0], samples[len(samples)-1]
 	return 1000 * (last.megabytes() - first.megabytes()) / float64(last.X-first.X)

@@ -31,7 +31,7 @@ func FeatureWorkloads(duration time.Duration) []Workload {
 // measureFunc takes one sample of a feature workload.
 type measureFunc func(ctx context.Context, s *session, w Workload, r *Result) error
 
-// add includes another phase of the same load in the count, the time and the CPU time of r.
+// add adds the message count, duration and CPU time of another phase of the same load to r.
 func (r *Result) add(phase Result) {
 	count := r.Count + phase.Count
 	mean := func(a, b float64) float64 { return (a*float64(r.Count) + b*float64(phase.Count)) / float64(count) }

@@ -41,7 +41,7 @@ func (h *histogram) quantile(q float64) time.Duration {
 	return 0
 }
 
-// bucket combines the position of the highest bit with the subBits bits below it.
+// bucket returns v's bucket index, built from the position of v's highest set bit and the next subBits bits.
 func bucket(v uint64) int {
 	if v < subBuckets {
 		return int(v)

@@ -15,7 +15,7 @@ import (
 
 // Limits are the physical limits of the machine, measured without a broker.
 type Limits struct {
-	Sync           time.Duration `json:"sync_ns"`     // the median of overwriting 4 KiB and calling fdatasync
+	Sync           time.Duration `json:"sync_ns"`     // median time to overwrite 4 KiB and call fdatasync
 	SyncCPU        time.Duration `json:"sync_cpu_ns"` // the mean CPU time of that write and sync
 	WriteBandwidth float64       `json:"write_bytes_per_second"`
 	RoundTrip      time.Duration `json:"round_trip_ns"` // the median for 1 KiB over loopback TCP

@@ -51,7 +51,7 @@ func withLoad(ctx context.Context, c Cluster, w Workload, t Topology, use func(c
 	return errors.Join(err, closeAll(l.clients))
 }
 
-// connect opens a connection to the leader of a queue, or to the given follower (1 or 2) if the workload requires that.
+// connect opens a connection to a queue's leader or, if Workload.Apart is set, to the given follower (1 or 2).
 func (l *load) connect(c Cluster, queue, follower int, clientID string) (Messenger, error) {
 	node := l.topology.Leader(queue)
 	if l.workload.Apart {
@@ -114,7 +114,7 @@ func (l *load) onDelivery(err error) {
 		l.fail(err)
 		return
 	}
-	if l.topology.Transient { // there are no confirms, so the delivery opens the only publisher's window
+	if l.topology.Transient { // without confirms, each delivery frees a slot in the single publisher's window
 		<-l.publishers[0].window
 		l.confirmed.Add(1)
 	}

@@ -149,7 +149,7 @@ func (s *session) measureDeclares(ctx context.Context, w Workload, r *Result) er
 	return nil
 }
 
-// observe returns the CPU time that the cluster uses during do. It stores the elapsed time and the final memory use in r.
+// observe returns the cluster's CPU time while do() runs. It stores the elapsed time and the final memory use in r.
 func (s *session) observe(r *Result, do func() error) (time.Duration, error) {
 	before, err := s.meter.CPU()
 	if err != nil {

@@ -63,7 +63,7 @@ func (c *mqttClient) request(p mqttclient.Encodable, response packet.Type, reaso
 	return expect(got, response, reason)
 }
 
-// subscribe fails if the broker grants a lower QoS than the client's.
+// subscribe subscribes to a topic. It fails if the broker grants a lower QoS than requested.
 func (c *mqttClient) subscribe(topic string) error {
 	if err := c.request(mqttclient.Subscribe(topic, packet.Options(c.qos)), packet.SUBACK, packet.Reason(c.qos)); err != nil {
 		return fmt.Errorf("subscribe to %s: %w", topic, err)
@@ -95,7 +95,7 @@ func (c *mqttClient) Consume(_ context.Context, t Topology, queue int, delivered
 	return nil
 }
 
-// Publisher counts a QoS 2 message as confirmed at its PUBCOMP.
+// Publisher treats a QoS 2 message as confirmed when its PUBCOMP arrives.
 func (c *mqttClient) Publisher(_ Topology, _ int, confirmed func(error)) (PublishFunc, error) {
 	last := packet.PUBACK
 	if c.qos == 2 {

@@ -43,7 +43,7 @@ type series struct {
 	title   string
 	style   style
 	points  []Result // at least one, all with a positive X
-	stopped bool     // the last point is as far as the broker got
+	stopped bool     // the broker hit a limit at the last point
 }
 
 type panel struct {

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// connectLimit is the time that a broker has to accept the idle MQTT connections.
+	// connectLimit is how long a broker may take to accept the idle MQTT connections.
 	connectLimit = 30 * time.Second
 	// settleDelay lets a broker free the memory used by the logins. RabbitMQ hibernates a connection's process after 1
 	// s, and Warren returns spare memory within 20 s.
@@ -106,8 +106,8 @@ func (s *session) measureIdleClients(ctx context.Context, r *Result) (err error)
 	return err
 }
 
-// dialEach calls do for the connections from first up to end, several at a time. It starts no call after a nonzero deadline,
-// and returns the first connection that it skipped.
+// dialEach calls do(i) for each i in [first, end), several at a time. It stops starting calls at the deadline, if one
+// is set, and returns the first index that it did not reach.
 func dialEach(first, end int, deadline time.Time, do func(i int) error) (int, error) {
 	var claimed atomic.Int64
 	err := wait.Parallel(dialers, func(int) error {

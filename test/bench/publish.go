@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Publish writes the tables of two runs between the markers of benchmarks.md in the docs directory, and the plots beside it.
+// Publish writes the results of a table run and a curves run into benchmarks.md, and saves the plots under docs.
 func Publish(docs string, table, curves *Report) error {
 	if err := checkComplete(table, curves); err != nil {
 		return err

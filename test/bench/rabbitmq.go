@@ -12,7 +12,7 @@ import (
 // The management plugin is there only to report the queue leaders. Collecting statistics would cost RabbitMQ CPU time.
 const rabbitMQConfig = "management.disable_stats = true\nmanagement_agent.disable_metrics_collector = true\n"
 
-// rabbitMQProtocolConfig gives persistent MQTT sessions quorum queues, and keeps RabbitMQ from dropping QoS 0 messages.
+// rabbitMQProtocolConfig makes RabbitMQ use quorum queues for persistent MQTT sessions, and not drop QoS 0 messages.
 var rabbitMQProtocolConfig = fmt.Sprintf("mqtt.durable_queue_type = quorum\nmqtt.prefetch = %d\nmqtt.mailbox_soft_limit = 0\n", Prefetch)
 
 // RabbitMQ returns a broker that runs the conda-forge installation in prefix, or Debian's if prefix is empty.

@@ -15,7 +15,7 @@ type reader struct {
 	stopping atomic.Bool
 }
 
-// start calls read until it fails. It calls report for the failure, and whenever read has completed a message.
+// start calls read() in a loop until it fails. It calls report() for each completed message and for the final error.
 func (r *reader) start(report func(error), read func() (completed bool, err error)) {
 	r.running.Go(func() {
 		for {
@@ -48,7 +48,7 @@ type sequence struct {
 
 const sequenceHeader = 8 + 4
 
-// stamp returns a copy of body that is marked as the next message. The copy is valid until the next call.
+// stamp returns a copy of body with the next sequence number and a checksum. The copy is valid until the next call.
 func (s *sequence) stamp(body []byte) []byte {
 	s.count++
 	rest := body[sequenceHeader:]

@@ -19,11 +19,11 @@ type Result struct {
 	X       int    `json:"x,omitempty"`       // the position on a curve
 	Stopped string `json:"stopped,omitempty"` // why the broker's curve ends early at this point
 
-	Count           int64         `json:"count"`                // deliveries; without consumers, messages, declared queues or connections
+	Count           int64         `json:"count"`                // number of deliveries or, if there are no consumers, of messages, declared queues or connections
 	Seconds         float64       `json:"seconds"`              // until the last confirm and the last delivery
 	PerSec          float64       `json:"per_second"`           // confirms while publishing, or declared queues
 	DeliveredPerSec float64       `json:"delivered_per_second"` // while publishing
-	Backlog         int64         `json:"backlog"`              // deliveries of confirmed messages that were outstanding when publishing ended
+	Backlog         int64         `json:"backlog"`              // pending deliveries of confirmed messages when publishing ended
 	P50             time.Duration `json:"p50_ns"`               // from the intended send time to the confirm
 	P99             time.Duration `json:"p99_ns"`
 	CPU             float64       `json:"cpu_us"`        // CPU microseconds of all nodes, divided by Count
@@ -31,13 +31,13 @@ type Result struct {
 	IdlePercent     float64       `json:"idle_percent"`  // idle CPU use of all nodes, as a percentage of one core
 	NodeRSS         []int64       `json:"node_rss"`      // bytes per node when publishing ended
 
-	// The growth of the resident memory of all nodes, divided by Count: after the last client has connected, and after a pause.
+	// Total RSS growth of all nodes per connection, measured right after the last client connects and again after a pause.
 	KBPerNewConnection float64 `json:"kb_per_new_connection,omitempty"`
 	KBPerConnection    float64 `json:"kb_per_connection,omitempty"`
 
 	Baseline        *Result       `json:"baseline,omitempty"`           // the same load without the feature or the flood
 	RSSGrowth       int64         `json:"rss_growth,omitempty"`         // bytes on the node that grew most
-	RSSGrowthAtRest int64         `json:"rss_growth_at_rest,omitempty"` // the same, once the nodes have been idle
+	RSSGrowthAtRest int64         `json:"rss_growth_at_rest,omitempty"` // like RSSGrowth, but after the nodes have been idle
 	MaxLateness     time.Duration `json:"max_lateness_ns,omitempty"`    // from the due time of a scheduled message to its delivery
 }
 
@@ -67,7 +67,7 @@ type Report struct {
 	Brokers  []Broker      `json:"brokers"`
 	Rounds   int           `json:"rounds"`
 	Duration time.Duration `json:"duration_ns"`
-	// StepLimit is the time that a broker gets to grow from one point of a curve to the next.
+	// StepLimit is the time limit for adding the queues, connections or messages for a curve's next point.
 	StepLimit time.Duration `json:"step_limit_ns,omitempty"`
 	Samples   []Result      `json:"samples"`
 }

@@ -18,9 +18,9 @@ const (
 	scheduledMessages = 1_000_000
 	// With a -duration below fullScheduleDuration, the workload schedules proportionally fewer messages.
 	fullScheduleDuration = 2 * time.Second
-	// dueEvery is the number of messages that stay scheduled for each one that becomes due during the measurement.
+	// dueEvery means that about 1 in dueEvery scheduled messages becomes due during the measurement.
 	dueEvery = 250
-	// countLimit is the time that the HTTP API has to report the number of scheduled messages.
+	// countLimit is how long to wait for the HTTP API to report the number of scheduled messages.
 	countLimit = 15 * time.Second
 )
 

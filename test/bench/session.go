@@ -49,7 +49,7 @@ func startSession(ctx context.Context, b Broker) (*session, error) {
 
 func (s *session) close() error { return s.Processes().Close() }
 
-// within runs do with a time limit. At the limit it kills the cluster, which unblocks clients that cannot be canceled.
+// within runs do() with a timeout. On timeout it kills the cluster, to unblock clients that cannot be canceled.
 func (s *session) within(ctx context.Context, limit time.Duration, do func(context.Context) error) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("not finished after %v", limit))
 	defer cancel()
@@ -96,8 +96,8 @@ func (s *session) isolate(ctx context.Context) error {
 	return nil
 }
 
-// eachQueue calls do for the queues in [first, t.Queues), each on a connection to the queue's leader. It starts no call
-// after a nonzero deadline, and returns how many queues it handled before it skipped one.
+// eachQueue calls do() for each queue in [first, t.Queues), on a connection to the queue's leader. It stops starting
+// calls at the deadline, if one is set, and returns the number of queues handled before the first skipped one.
 func (s *session) eachQueue(t Topology, first int, deadline time.Time, do func(c Client, queue int) error) (int, error) {
 	skipped := make([]int, min(declareConnections, t.Queues-first))
 	var failed atomic.Bool

@@ -93,7 +93,7 @@ func (f figure) advantage(a, b float64) float64 {
 	return b / a
 }
 
-// ratio returns the advantage of one median over another, and false if either is missing.
+// ratio returns how many times better a's median is than b's, or false if either is missing.
 func (f figure) ratio(a, b summary) (float64, bool) {
 	if a.median <= 0 || b.median <= 0 {
 		return 0, false
@@ -145,7 +145,7 @@ func (r *Report) cells(row row, compared []string) []string {
 	for _, b := range r.Brokers {
 		cell := of(b.ID).String()
 		if ratio, ok := row.figure.ratio(of(b.ID), of(IDWarren)); ok && ratio > 1 && b.ID != IDBefore {
-			cell = "**" + cell + "**" // this peer beats Warren
+			cell = "**" + cell + "**" // this broker beats Warren
 		}
 		cells = append(cells, cell)
 	}

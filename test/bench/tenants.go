@@ -38,7 +38,7 @@ type quota struct {
 	name    string
 	value   int
 	rate    float64 // the messages per second that the quota admits once it is reached
-	minimum int64   // fewer confirms than this cannot have reached the quota
+	minimum int64   // minimum number of confirms needed to reach the quota
 }
 
 var (
@@ -46,7 +46,7 @@ var (
 	storageQuota = quota{name: "max-stored-bytes", value: floodBytes, minimum: floodBytes / kib}
 )
 
-// measure alternates between phases in which a tenant is alone, which are the baseline, and phases with a flood.
+// measure alternates baseline phases, in which the measured tenant runs alone, with phases that add a flood.
 func (q quota) measure(ctx context.Context, s *session, w Workload, r *Result) error {
 	t := w.topology()
 	if err := s.declare(ctx, t); err != nil {
@@ -86,8 +86,8 @@ func (q quota) measure(ctx context.Context, s *session, w Workload, r *Result) e
 	return s.delete(ctx, t)
 }
 
-// withFlood calls do while the quota holds back a flood in a new virtual host. It then deletes the virtual host,
-// because the broker would otherwise go on reading the messages that wait in its sockets.
+// withFlood calls do() while the quota throttles a flood of publishes in a new virtual host. It then deletes the
+// virtual host, because the broker would otherwise keep reading the messages buffered in the flood's sockets.
 func (q quota) withFlood(ctx context.Context, n *cluster.Node, vhost string, do func() error) (err error) {
 	for _, put := range [][2]string{
 		{"/vhosts/" + vhost, "{}"},
@@ -172,7 +172,7 @@ func (f *flood) start(addr, vhost string) error {
 	return nil
 }
 
-// stop closes the sockets directly, because a connection that is held back cannot complete the closing handshake.
+// stop closes the sockets directly, because a throttled connection cannot complete the closing handshake.
 func (f *flood) stop() {
 	for _, socket := range f.sockets {
 		socket.Close() // fails only if the client library has already closed it
@@ -180,7 +180,7 @@ func (f *flood) stop() {
 	f.publishers.Wait()
 }
 
-// checkHeld calls do, and verifies that the flood went on meanwhile and was limited by the quota.
+// checkHeld calls do(), and verifies that the flood kept running during the call and was throttled by the quota.
 func (f *flood) checkHeld(q quota, do func() error) error {
 	before, start := f.confirmed.Load(), time.Now()
 	if err := do(); err != nil {

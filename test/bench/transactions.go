@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// txQueues gives a node more queues than it leads groups, so that two of them share a group.
+	// txQueues is large enough that each node leads more queues than groups, so at least two queues share a group.
 	txQueues   = 5 * Nodes
 	txWorkers  = 16
 	txPrefetch = 4
@@ -25,8 +25,8 @@ const (
 func withinGroup(a, b control.Queue) bool  { return a.Group == b.Group }
 func acrossGroups(a, b control.Queue) bool { return a.Leader != b.Leader }
 
-// transactions measures workers that move messages back and forth between two queues, whose placement must satisfy placed.
-// Each body begins with the number of times that the message has been moved.
+// transactions measures workers that move messages back and forth between two queues, chosen by the placement predicate.
+// Each message body begins with the number of times that the message has been moved.
 func transactions(placed func(a, b control.Queue) bool) measureFunc {
 	return func(ctx context.Context, s *session, w Workload, r *Result) error {
 		t := w.topology()
@@ -73,7 +73,7 @@ func transactions(placed func(a, b control.Queue) bool) measureFunc {
 	}
 }
 
-// findPair returns two of a topology's queues whose placement satisfies placed.
+// findPair returns two of a topology's queues whose placements satisfy the predicate.
 func (s *session) findPair(ctx context.Context, t Topology, placed func(a, b control.Queue) bool) ([2]int, error) {
 	status, err := s.Processes().Nodes[0].Status(ctx)
 	if err != nil {
@@ -106,7 +106,7 @@ func seed(ch *amqp.Channel, queues [2]string, size int) error {
 	return ch.TxCommit()
 }
 
-// moveMessages commits one publish and one acknowledgement at a time, until ctx ends.
+// moveMessages runs transactions of one publish and one acknowledgement each, until ctx ends.
 func moveMessages(ctx context.Context, ch *amqp.Channel, from, to string, commits *atomic.Int64) error {
 	if err := errors.Join(ch.Qos(txPrefetch, 0, false), ch.Tx()); err != nil {
 		return fmt.Errorf("prepare a transactional channel: %w", err)
@@ -133,7 +133,7 @@ func moveMessages(ctx context.Context, ch *amqp.Channel, from, to string, commit
 	return nil
 }
 
-// checkMoves empties the queues. They must hold each message once, and the messages' moves must add up to the commits.
+// checkMoves drains the queues. Each message must appear once, and the move counts must sum to the number of commits.
 func checkMoves(ctx context.Context, ch *amqp.Channel, queues [2]string, commits int64) error {
 	seen, moves := map[string]bool{}, int64(0)
 	for len(seen) < txMessages { // prefetched messages may still be on their way back to the queues

@@ -33,7 +33,7 @@ type variant struct {
 	sent int // messages so far
 }
 
-// messageID returns an ID with the length of a UUID. Such IDs sort in the order of their numbers.
+// messageID returns n as a zero-padded ID with the length of a UUID, so IDs sort in numeric order.
 func messageID(n int) string { return fmt.Sprintf("%036d", n) }
 
 func deduplication() *variant {
@@ -59,7 +59,7 @@ func messageGroups() *variant {
 	return &variant{
 		queueArgs: amqp.Table{"x-group-key": "header:key"},
 		consumers: make([]amqp.Table, groupConsumers),
-		// With keys in rotation, a key would never be busy when its next message arrives.
+		// Pick keys at random. With round-robin keys, a key would never be busy when its next message arrives.
 		headers: func(int) amqp.Table { return header(rand.IntN(groupKeys)) },
 		check: func(_ int, d *amqp.Delivery) error {
 			text, _ := d.Headers["key"].(string)
@@ -88,7 +88,7 @@ func selectors() *variant {
 	regions := [...]string{"east", "west"}
 	return &variant{
 		consumers: []amqp.Table{{"x-filter": "region = 'east'"}, {"x-filter": "region = 'west'"}},
-		// Alternating regions would let round-robin delivery pass the check.
+		// Pick regions at random. If they alternated, plain round-robin delivery would also pass the check.
 		headers: func(int) amqp.Table { return amqp.Table{"region": regions[rand.IntN(len(regions))]} },
 		check: func(consumer int, d *amqp.Delivery) error {
 			if got := d.Headers["region"]; got != regions[consumer] {

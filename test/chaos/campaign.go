@@ -20,17 +20,17 @@ const (
 	// healthLimit is how long the cluster may take to become healthy. On an overloaded machine,
 	// rebuilding all replicas of a wiped node takes more than a minute.
 	healthLimit = 5 * time.Minute
-	// recoveryLimit is how long clients of a healthy cluster may wait for their messages. It
-	// only has to separate slow from stuck.
+	// recoveryLimit is how long clients of a healthy cluster may wait for their messages. It is
+	// generous, because it only needs to tell a slow cluster from a stuck one.
 	recoveryLimit = 60 * time.Second
-	// drainLimit also covers the backlogs, which grow with the length of the campaign.
+	// drainLimit limits the final drain. It allows extra time for backlogs, which grow during the campaign.
 	drainLimit = 90 * time.Second
 	// quietPeriod separates a recovery from the next fault.
 	quietPeriod = time.Second
 	pollPeriod  = 200 * time.Millisecond
 )
 
-// errOverdue ends the faults early. The history already holds the missed checkpoint.
+// errOverdue stops fault injection early. The missed checkpoint is already recorded in the history.
 var errOverdue = errors.New("a checkpoint was missed")
 
 // campaign injects faults one at a time and lets the cluster recover after each.
@@ -64,7 +64,7 @@ func runCampaign(ctx context.Context, cfg childConfig) (err error) {
 	return err
 }
 
-// nodeFlags turns on only the protocols in use, because the first release has no other flags.
+// nodeFlags returns the server flags. It omits unused protocols, because the first release lacks their flags.
 func nodeFlags(cfg Config) (flags []string) {
 	if cfg.Nodes == maxNodes { // about as many groups as three nodes have by default
 		flags = append(flags, "--groups-per-node", "2")
@@ -82,8 +82,8 @@ func (c *campaign) run(ctx context.Context, cfg Config) error {
 	if err := c.awaitHealthy(ctx); err != nil {
 		return err
 	}
-	// A new queue joins a group that its client's node leads. Once leaders are balanced, every
-	// node gets its share of the measured queues.
+	// A new queue is placed in a group led by the node that declares it. Wait for balanced
+	// leaders, so that the measured queues are spread over all nodes.
 	if err := poll(ctx, recoveryLimit, func() error { return c.bed.Balanced(ctx) }); err != nil {
 		return err
 	}
@@ -188,7 +188,7 @@ func (c *campaign) awaitHealthy(ctx context.Context) error {
 	return nil
 }
 
-// checkpoint waits for the work that clients have begun so far, and then records the deadline.
+// checkpoint waits, up to the limit, for all client operations started so far, and then records a Checkpoint event.
 func (c *campaign) checkpoint(ctx context.Context, limit time.Duration, e history.Event) error {
 	e.Type, e.Since = history.Checkpoint, c.rec.Now()
 	err := poll(ctx, limit, func() error {
@@ -212,7 +212,7 @@ func (c *campaign) drain(ctx context.Context) error {
 	c.clients.Drain()
 	c.abortOn(c.checkpoint(ctx, drainLimit, history.Event{Final: true}))
 
-	// When these polls time out, the recorded sample shows the violation.
+	// If one of these polls times out, its last sample is still recorded, and shows up as a violation.
 	errUnsettled := errors.New("not settled")
 	var depths map[string]int
 	err := poll(ctx, recoveryLimit, func() (err error) {

@@ -1,8 +1,8 @@
 // Package chaos runs a black-box fault campaign against three or five real Warren processes.
 //
-// The seed fixes the sequence of faults with their victims and durations. It does not fix the
-// timing of the nodes, so a replay repeats the faults but not every race. Package testbed
-// provides the nodes, package workload the clients, and package history the verdict.
+// The seed determines the sequence of faults, their target nodes and their durations. It does not
+// control the nodes' timing, so a replay repeats the faults but not every race. Package testbed
+// runs the nodes, package workload runs the clients, and package history checks the results.
 // See docs/internals/chaos.md.
 package chaos
 
@@ -164,7 +164,7 @@ func runChild(ctx context.Context, child childConfig, progress io.Writer) error 
 		return err
 	}
 	cmd := exec.CommandContext(ctx, "/proc/self/exe")
-	// The short environment keeps proxies and Warren settings away from clients and nodes.
+	// Use a minimal environment, so that clients and nodes do not inherit proxy or Warren settings.
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), childVariable + "=" + string(encoded)}
 	cmd.Stdout, cmd.Stderr = progress, progress
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
@@ -182,7 +182,7 @@ func RunIfChild() {
 	if !ok {
 		return
 	}
-	// Progress output must not kill this process when its parent is gone: it has to clean up.
+	// Survive SIGPIPE from progress output after the parent exits, because this process must still clean up.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	var cfg childConfig

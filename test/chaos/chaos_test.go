@@ -72,7 +72,7 @@ func TestCatchesKnownBugs(t *testing.T) {
 	}
 }
 
-// firstDeck returns the faults that a seed plans until the deck is shuffled again.
+// firstDeck returns the faults that a seed produces in its first pass through the shuffled deck of faults.
 func firstDeck(seed uint64) (faults []plannedFault) {
 	size := 0
 	for _, k := range faultKinds() {

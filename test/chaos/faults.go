@@ -101,7 +101,7 @@ func partition(reject bool) func(*injection) {
 	}
 }
 
-// oneWay blocks either the outgoing or the incoming traffic of node a. It blocks all packets, or only requests.
+// oneWay blocks node a's traffic in one direction. The direction and the scope (all packets or requests) are random.
 func oneWay(reject bool) func(*injection) {
 	return func(f *injection) {
 		outbound, requestsOnly := f.rng.IntN(2) == 0, f.rng.IntN(2) == 0
@@ -161,7 +161,7 @@ func diskFreeze(f *injection) {
 	f.disks((*testbed.Disk).Thaw, f.a)
 }
 
-// diskFailure fails all I/O under the running process, and then reboots the node.
+// diskFailure makes all disk I/O fail while the process is running, and then reboots the node.
 func diskFailure(f *injection) {
 	f.allowExit(f.a)
 	f.outage(f.a)
@@ -194,7 +194,7 @@ func bitFlip(pattern string) func(*injection) {
 	}
 }
 
-// bitFlipOld corrupts the oldest segment of a running node. The pause keeps compaction from removing the file meanwhile.
+// bitFlipOld corrupts a running node's oldest segment. It pauses the node, so that compaction cannot delete the file.
 func bitFlipOld(f *injection) {
 	var segment string
 	f.outage(f.a)
@@ -223,9 +223,9 @@ func clockStep(f *injection) {
 	f.wait(5 * time.Second)
 }
 
-// metadataLag makes node a miss definition changes, and then lets it reach only node b. With five nodes, the two are a
-// majority of some queue groups but not of the meta group, so node a can lead but cannot catch up. With three, the lag
-// is brief.
+// metadataLag makes node a miss definition changes, and then lets it reach only node b. In a five-node cluster, these
+// two nodes are a majority of some queue groups but not of the meta group, so node a can lead queues with stale
+// metadata. In a three-node cluster, node a catches up quickly.
 func metadataLag(f *injection) {
 	f.firewall(cut(true, f.a, f.others()...)...)
 	f.wait(f.hold)
@@ -266,7 +266,7 @@ func rollingRestart(f *injection) {
 	f.heal()
 }
 
-// partitionAndKill lets node a fall behind, and then makes the cluster depend on it.
+// partitionAndKill lets node a fall behind, and then kills another node, so that the majority depends on node a.
 func partitionAndKill(f *injection) {
 	f.firewall(cut(f.rng.IntN(2) == 0, f.a, f.others()...)...)
 	f.wait(f.hold)

@@ -60,7 +60,7 @@ func (f *injection) record(e history.Event) {
 	f.step(func(context.Context) error { f.rec.Record(e); return nil })
 }
 
-// outage starts the measurement of gaps for the clients of all other nodes.
+// outage records an outage of the given nodes, which starts gap measurement for the clients of all other nodes.
 func (f *injection) outage(nodes ...int) { f.record(history.Event{Type: history.Outage, Nodes: nodes}) }
 
 func (f *injection) heal() { f.record(history.Event{Type: history.Heal}) }

@@ -29,8 +29,8 @@ func (p plannedFault) String() string {
 	return fmt.Sprintf("%s (a=n%d b=n%d, %.1fs)", p.kind.name, p.a, p.b, p.hold.Seconds())
 }
 
-// plan yields an endless sequence of faults that depends only on its arguments. It deals from
-// a shuffled deck, so every kind occurs before the deck is used again.
+// plan yields an endless, deterministic sequence of faults. It draws them from a shuffled deck,
+// so every kind of fault occurs before the deck is reshuffled.
 func plan(seed uint64, nodes int, kinds []faultKind) iter.Seq[plannedFault] {
 	return func(yield func(plannedFault) bool) {
 		rng := rand.New(rand.NewPCG(seed, 0))
@@ -56,12 +56,12 @@ func plan(seed uint64, nodes int, kinds []faultKind) iter.Seq[plannedFault] {
 	}
 }
 
-// corruptNode is the ID of the node whose log may hold undetected corruption, or 0. A start does not read the records
-// of sealed segments, so only a later read or the scrub finds a flipped bit there. Destroying another replica before
-// that would cost a group its majority, which needs a forced recovery.
+// corruptNode is the ID of the node whose log may hold undetected corruption, or 0. Startup does not read the records
+// of sealed segments, so a flipped bit there is found only by a later read or scrub. Destroying a second replica in
+// the meantime would leave the group without an intact majority, and require a forced recovery.
 type corruptNode int
 
-// aim directs data-destroying faults at the corrupt node, by making it order[0], until a wipe has cleared that node.
+// aim redirects data-destroying faults to the corrupt node, by moving it to order[0], until that node is wiped.
 func (n *corruptNode) aim(k faultKind, order []int) {
 	wipes := strings.HasPrefix(k.name, "wipe")
 	if !wipes && !strings.HasPrefix(k.name, "bit-flip") {

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// roundLength is the time after which a round of the seam workload gets no further fault.
+	// roundLength is how long new faults may start within one round of the seam workload.
 	roundLength = time.Minute
 	// roundWarmUp lets the queues of a new round fill before its first fault.
 	roundWarmUp = 3 * time.Second

@@ -270,7 +270,7 @@ func TestNetworkPolicyAllowsOnlyConfiguredPeers(t *testing.T) {
 	}
 }
 
-// named lists the allowed peers by their "uses" label, which the `helm test` pod lacks.
+// named returns the "uses" label of each allowed peer. The `helm test` pod has no such label.
 func named(peers []networking.NetworkPolicyPeer) []string {
 	var names []string
 	for _, p := range peers {

@@ -34,7 +34,7 @@ func TestChartCopiesAreCurrent(t *testing.T) {
 
 const monitored = "metrics: {serviceMonitor: {enabled: true}, rules: {enabled: true}, dashboards: {enabled: true}}"
 
-// The API server accepts any text in a ConfigMap, and an empty PrometheusRule, so this test checks for the content that
+// The API server would accept an empty PrometheusRule or any text in a ConfigMap, so this test checks for the content that
 // Prometheus and Grafana need.
 func TestChartIncludesAlertsAndDashboard(t *testing.T) {
 	var rule struct {

@@ -109,7 +109,7 @@ func features(t *testing.T, b *toolbox, all []program, s *cluster.Set) {
 	}
 }
 
-// running is a started script in a phase that all scripts go through together.
+// running is a script that has been started for a phase in which all scripts run concurrently.
 type running struct {
 	program
 	*script.Program

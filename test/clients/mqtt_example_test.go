@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/test/docs"
 )
 
-// TestMQTTExample runs the example in docs/protocols/mqtt.md, with each command on another node.
+// TestMQTTExample runs the example in docs/protocols/mqtt.md, with each command on a different node.
 func TestMQTTExample(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), startLimit+featuresLimit)
 	defer cancel()

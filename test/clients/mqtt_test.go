@@ -72,7 +72,7 @@ func survivesNodeFailure(ctx context.Context, t *testing.T, w protocolCluster) {
 	}
 	check(t, err)
 	defer func() { _, _ = victim.Process.Kill(), victim.Wait() }()
-	if _, err := out.Read(make([]byte, 1)); err != nil { // the retained message shows that it is connected
+	if _, err := out.Read(make([]byte, 1)); err != nil { // the retained message shows that the subscriber is connected
 		t.Fatal(err)
 	}
 	check(t, w.Nodes[0].Kill())

@@ -27,7 +27,7 @@ type program struct {
 // toolbox holds the paths that the scripts need.
 type toolbox struct {
 	sources string // this package's directory
-	node    string // amqplib, as test/deps installed it
+	node    string // where test/deps installed amqplib
 	scratch string // temporary directory for this run
 	secure  string // one node's TLS port on localhost and its CA file; "" without TLS
 }

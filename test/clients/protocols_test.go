@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// protocolCluster is three nodes that serve all protocols.
+// protocolCluster is a three-node cluster that serves all protocols.
 type protocolCluster struct {
 	*cluster.Set
 	*toolbox

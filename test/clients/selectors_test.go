@@ -14,7 +14,7 @@ import (
 
 func TestSelectorsExample(t *testing.T) { runPikaExample(t, "docs/use/selectors.md") }
 
-// runPikaExample runs the pika program in the first block of a page, and compares its output with the second block.
+// runPikaExample runs the pika program in a doc page's first code block. Its output must match the second block.
 func runPikaExample(t *testing.T, file string) {
 	ctx, cancel := context.WithTimeout(t.Context(), startLimit+featuresLimit)
 	defer cancel()

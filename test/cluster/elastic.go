@@ -15,7 +15,7 @@ import (
 // lagging is the maximum lag, in entries, at which a replica under load counts as caught up.
 const lagging = 1000
 
-// Add starts a new node that joins the cluster, and waits until it serves.
+// Add starts a new node that joins the cluster, and waits until the node is serving clients.
 func (w *Warren) Add(ctx context.Context, name string) (*Node, error) {
 	gossip, err := ports.Address()
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// A node in a small cgroup spills a transient backlog of twice that size to disk and is not killed.
+// A node spills a transient backlog of twice its cgroup memory limit to disk, and is not OOM-killed.
 func TestATransientBacklogLargerThanTheCgroupLimitIsSpilled(t *testing.T) {
 	n, events := confined(t)
 	ch := openChannel(t, n)
@@ -132,8 +132,8 @@ func nobodyKilled(t *testing.T, events string) {
 	}
 }
 
-// raiseAlarm lowers the watermark below an idle node's usage, then raises it out of reach. A publisher must be blocked
-// and then unblocked.
+// raiseAlarm lowers the memory watermark below an idle node's usage, then sets it far above. A publisher must be blocked and
+// then unblocked.
 func raiseAlarm(t *testing.T, n *Node, queue string) {
 	t.Helper()
 	ch, conn, socket := publisher(t, n)
@@ -177,8 +177,8 @@ func publisher(t *testing.T, n *Node) (*amqp.Channel, *amqp.Connection, net.Conn
 	return ch, c, socket
 }
 
-// blockedNotices subscribes to connection.blocked and connection.unblocked. The buffer must never fill, even
-// if the alarm flaps: amqp091-go panics when a connection closes while it waits to deliver a notice.
+// blockedNotices subscribes to connection.blocked and connection.unblocked. The buffer must never fill, even if the alarm
+// flaps: amqp091-go panics if a connection closes while a send on this Go channel is blocked.
 func blockedNotices(c *amqp.Connection) <-chan amqp.Blocking {
 	return c.NotifyBlocked(make(chan amqp.Blocking, 4096))
 }

@@ -13,7 +13,7 @@ type Meter struct {
 	pids [][]int // by node
 }
 
-// Meter finds the processes of every node.
+// Meter returns a Meter for the current processes of every node.
 func (s *Set) Meter() Meter {
 	var m Meter
 	for _, n := range s.Nodes {

@@ -25,7 +25,7 @@ func (s *Set) startMosquitto(ctx context.Context) error {
 		return err
 	}
 	config := fmt.Sprintf(mosquittoConfig, port(addr))
-	if os.Getuid() == 0 { // a change of user would cancel the signal that ends the process with its parent
+	if os.Getuid() == 0 { // switching users would clear the parent-death signal
 		config += "user root\n"
 	}
 	base := filepath.Join(s.Dir, "mosquitto")

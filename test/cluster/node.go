@@ -14,7 +14,7 @@ const readyLine = "Server startup complete"
 // stopLimit is how long a node may take to exit after SIGTERM.
 const stopLimit = 20 * time.Second
 
-// Node is one broker, across process restarts.
+// Node represents one broker. It remains valid across restarts of the broker process.
 type Node struct {
 	Name    string
 	AMQP    string // host:port

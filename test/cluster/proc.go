@@ -68,7 +68,7 @@ func (n *Node) memory(field string) (bytes int64, err error) {
 	return bytes << 10, nil
 }
 
-// stat returns the fields of /proc/<pid>/stat after the second, the program name, which may contain spaces.
+// stat returns the fields of /proc/<pid>/stat that follow the program name (field 2, which may contain spaces).
 func stat(pid int) ([]string, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {

@@ -10,8 +10,7 @@ import (
 	"syscall"
 )
 
-// process is one run of a program in a session of its own, whose output goes
-// to a node's log.
+// process is one run of a program, in its own Unix session. The program's output goes to a node's log.
 type process struct {
 	cmd  *exec.Cmd
 	done chan struct{} // closed once the process has exited and its output is read

@@ -11,7 +11,7 @@ import (
 // ProsodyOptions describes an XMPP server on loopback.
 type ProsodyOptions struct {
 	ClientPort, ComponentPort string
-	Users                     []string // at localhost; each has its name as its password
+	Users                     []string // accounts at localhost; the password equals the user name
 	Components                string   // the component sections of the configuration
 }
 

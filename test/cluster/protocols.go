@@ -17,8 +17,8 @@ type Protocols struct {
 // WebSocket returns the URL of "stomp", "mqtt" or "amqp" on a Warren node's management port.
 func (n *Node) WebSocket(protocol string) string { return "ws://" + n.HTTP + "/ws/" + protocol }
 
-// warrenProtocols chooses free ports for all protocols and returns the variables that configure them. Variables are used
-// instead of flags because releases without these protocols ignore them, so Node.Become keeps working.
+// warrenProtocols chooses free ports for all protocols and returns them as environment variables. Older releases ignore
+// unknown variables but would reject unknown flags, which would break Node.Become.
 func warrenProtocols() (Protocols, []string, error) {
 	a, err := ports.Addresses(4)
 	if err != nil {
@@ -30,7 +30,7 @@ func warrenProtocols() (Protocols, []string, error) {
 	}, nil
 }
 
-// rabbitMQProtocols chooses free ports for the protocols among plugins and returns the rabbitmq.conf lines for them.
+// rabbitMQProtocols chooses free ports for the enabled protocol plugins and returns the matching rabbitmq.conf lines.
 func rabbitMQProtocols(plugins []string) (p Protocols, config string, err error) {
 	var b strings.Builder
 	for name, to := range map[string]struct{ tcp, web *string }{"stomp": {&p.STOMP, &p.WebSTOMP}, "mqtt": {&p.MQTT, &p.WebMQTT}} {

@@ -16,7 +16,7 @@ import (
 // RabbitMQTools is the directory of Debian's RabbitMQ programs, without the wrappers that switch user and directory.
 const RabbitMQTools = "/usr/lib/rabbitmq/bin"
 
-// ErrNotInstalled says that there is no RabbitMQ on this machine to compare with.
+// ErrNotInstalled is returned when RabbitMQ is not installed on this machine.
 var ErrNotInstalled = errors.New("RabbitMQ is not installed")
 
 // RunRabbitMQ starts an isolated RabbitMQ cluster with its own ports, epmd, cookie and directories.
@@ -165,9 +165,9 @@ func (s *Set) rabbitNode(i int, o RabbitMQOptions, amqp, management, dist, mappe
 	}, nil
 }
 
-// RabbitMQCtl runs rabbitmqctl for a node that has this environment.
+// RabbitMQCtl runs rabbitmqctl against the named node, with env as the environment.
 func RabbitMQCtl(ctx context.Context, node string, env []string, args ...string) error {
-	ctl := exec.CommandContext(ctx, "env", append([]string{"rabbitmqctl", "-n", node + "@localhost"}, args...)...) // found by env's PATH
+	ctl := exec.CommandContext(ctx, "env", append([]string{"rabbitmqctl", "-n", node + "@localhost"}, args...)...) // env(1) looks up rabbitmqctl in the node's PATH
 	ctl.Env = env
 	if out, err := ctl.CombinedOutput(); err != nil {
 		return fmt.Errorf("rabbitmqctl %s at %s: %w\n%s", args[0], node, err, out)

@@ -17,8 +17,8 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// Two of three nodes are lost permanently. The first loss costs a queue its majority, and the second costs the cluster
-// its majority. The survivor restarts, as after a power failure. The operator then forces recovery, and new nodes join.
+// Two of three nodes fail permanently. A queue loses its majority with the first failure, and the cluster with the second.
+// The survivor restarts, as after a power failure. The operator then forces recovery, and new nodes join.
 func TestForcedRecoveryAfterMajorityLoss(t *testing.T) {
 	const messages = 20
 	ctx := within(t, 4*time.Minute)
@@ -127,7 +127,7 @@ func TestCopyRepairsCorruptDefinitionsOnAMajority(t *testing.T) {
 	}
 }
 
-// flip changes a bit of a file.
+// flip corrupts a file by flipping one bit.
 func flip(path string) error {
 	content, err := os.ReadFile(path)
 	if err != nil {

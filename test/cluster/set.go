@@ -8,7 +8,7 @@ import (
 	"sync"
 )
 
-// Set is a group of nodes and the parent of their data directories.
+// Set is a group of nodes whose data directories share a parent directory.
 type Set struct {
 	Nodes []*Node
 	Dir   string

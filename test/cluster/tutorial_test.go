@@ -40,7 +40,7 @@ func TestTheClusteringTutorial(t *testing.T) {
 	fill(n3, "after", 3)
 	fill(n1, "single", 1)
 
-	// The two nodes must find each other without the node that they joined through.
+	// The two nodes must find each other while the node that they joined through is down.
 	must(t, w.Stop(ctx))
 	w.Nodes = all[1:]
 	must(t, w.Start(ctx))
@@ -80,7 +80,7 @@ func apart(t *testing.T) *Warren {
 	return w
 }
 
-// script runs commands at a node, with semicolons between them; each must succeed.
+// script runs semicolon-separated commands on a node. Each command must succeed.
 func (w *Warren) script(ctx context.Context, t *testing.T, n *Node, commands string) {
 	t.Helper()
 	for command := range strings.SplitSeq(commands, ";") {

@@ -69,7 +69,7 @@ func TestARollingUpgradeRaisesTheLevelAndIsFinal(t *testing.T) {
 	u.await(b.Stop(ctx))
 	b.Become(u.old)
 	u.refused(ctx, b)
-	// With an empty data directory it is refused too, and the cluster logs the reason.
+	// The cluster must reject the old version even with an empty data directory, and log the reason.
 	marks := u.marks()
 	fresh, err := w.Stranger("n4", Options{Args: []string{"--expect", "0"}}, w.Seeds())
 	u.await(err)
@@ -122,8 +122,8 @@ func (u *upgrade) load(ctx context.Context) (stop func()) {
 	return sync.OnceFunc(func() { end(); publishers.Wait() })
 }
 
-// confirms waits for three seconds' worth of confirms on one queue, and at least one confirm on each. That is long
-// enough for the level to rise if it can.
+// confirms waits for three seconds' worth of confirms on one queue, and at least one confirm on every queue. That gives the
+// cluster enough time to raise its level, if an upgrade is possible.
 func (u *upgrade) confirms(ctx context.Context) {
 	u.t.Helper()
 	u.await(u.lanes[0].MoreConfirmed(ctx, 3*u.rate))

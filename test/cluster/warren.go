@@ -23,9 +23,9 @@ const pollEvery = 20 * time.Millisecond
 type Options struct {
 	Size   int      // number of nodes; default 3
 	Secret string   // --secret; "" = none
-	Args   []string // more arguments for every node
-	Env    []string // more environment
-	Binary string   // the warren executable; "" = the one that Binary returns
+	Args   []string // extra arguments for every node
+	Env    []string // extra environment variables
+	Binary string   // the warren executable; defaults to the result of Binary()
 	// Protocols turns on STOMP, MQTT and WebSocket, on free ports.
 	Protocols bool
 }
@@ -91,7 +91,7 @@ func (w *Warren) Serve(ctx context.Context) error {
 	return nil
 }
 
-// node makes a node with the options of the cluster and its own ports.
+// node creates a node that uses the cluster's options and newly allocated ports.
 func (w *Warren) node(name, gossip string, seeds []string) (*Node, error) {
 	dir := filepath.Join(w.Dir, name)
 	for i := 2; exists(dir); i++ { // a second node of the same name
@@ -196,7 +196,8 @@ func whole(s Status, ids []string) string {
 	return ""
 }
 
-// AwaitHome also waits until every group has its preferred leader, so that no leadership transfer disturbs the test.
+// AwaitHome is like AwaitWhole, but also waits until every group has its preferred leader, so that no leadership transfer
+// disturbs the test.
 func (w *Warren) AwaitHome(ctx context.Context) error {
 	return w.Await(ctx, func(all []Status) string {
 		for _, s := range all {
@@ -323,7 +324,7 @@ func CopySources(folder string) error {
 	return nil
 }
 
-// Binary is the program under test: $WARREN_BIN, or built from this tree.
+// Binary returns the path of the executable under test: $WARREN_BIN if set, or else a build of this tree.
 var Binary = sync.OnceValues(func() (string, error) {
 	if bin := os.Getenv("WARREN_BIN"); bin != "" {
 		return bin, nil

@@ -37,7 +37,7 @@ func TestDeadLettersAreNotLost(t *testing.T) {
 	t.Run("when all nodes are killed", func(t *testing.T) { c.T = t; killedWaiting(c, s) })
 }
 
-// killedLeader kills the leader in the middle of rejects, and starts it again.
+// killedLeader kills and restarts the leader while messages are being rejected.
 func killedLeader(c *client, s *cluster.Set) {
 	dying, dead := c.declareWithDLQ("rejected", nil)
 	c.fill(dying)
@@ -52,8 +52,8 @@ func killedLeader(c *client, s *cluster.Set) {
 	c.must(s.Start(c.Context()))
 }
 
-// killedFailures kills the leader while messages are redelivered up to their delivery limit. Each must fail exactly
-// three times.
+// killedFailures kills the leader while messages are redelivered up to their delivery limit. Each message must have exactly
+// three failed deliveries.
 func killedFailures(c *client, s *cluster.Set) {
 	dying, dead := c.declareWithDLQ("delivery_limit", amqp.Table{"x-delivery-limit": 2})
 	c.fill(dying)
@@ -136,7 +136,7 @@ func killedWaiting(c *client, s *cluster.Set) {
 	c.must(s.Start(ctx))
 	c.must(s.AwaitReady(ctx))
 	c.eventually("all wait again", func() bool { return c.pending("waiting") == letters }) // once the queue has a leader
-	// A full target accepts one message at a time, with growing backoff. Removing the limit lets all of them through.
+	// A full target queue accepts one message at a time, with growing backoff. Removing its limit lets the rest through.
 	same(c, "no limit", c.api(http.MethodDelete, limit, nil), "204")
 	c.all("full", "rejected", letters)
 }

@@ -70,7 +70,7 @@ func TestQueueDetailsMatchRabbitMQ(t *testing.T) {
 	}
 }
 
-// otherMembers maps each field that is expected to differ to the reason.
+// otherMembers lists the JSON fields that are expected to differ, each with the reason.
 var otherMembers = map[string]string{
 	"backing_queue_status":        "it is how Erlang's queues are made",
 	"garbage_collection":          "no queue is a process",

@@ -35,8 +35,7 @@ const (
 // inNamespace is the environment variable that marks a process as running in its own network namespace.
 const inNamespace = "WARREN_TEST_NAMESPACE"
 
-// TestRabbitHole runs the client's own tests in a network namespace, where the usual
-// ports are free whatever else runs.
+// TestRabbitHole runs rabbit-hole's own test suite in a network namespace, where the default ports are always free.
 func TestRabbitHole(t *testing.T) {
 	if rabbit() {
 		t.Skip("they are RabbitMQ's own")
@@ -66,7 +65,7 @@ func TestRabbitHole(t *testing.T) {
 	t.Logf("%s", out)
 }
 
-// buildRabbitHole compiles the tests of the module.
+// buildRabbitHole compiles rabbit-hole's test binary.
 func buildRabbitHole(t *testing.T) string {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), "go", "mod", "download", "-json", rabbitHole).Output()
@@ -107,7 +106,7 @@ func rabbitHoleInside(t *testing.T) {
 	defer cancel()
 	run := exec.CommandContext(ctx, os.Getenv(inNamespace), "-ginkgo.no-color", "-ginkgo.json-report="+report)
 	run.Dir, run.WaitDelay = t.TempDir(), outputDelay
-	out, _ := run.CombinedOutput() // it fails when one of its tests does; the report says which
+	out, _ := run.CombinedOutput() // any failed test causes an error; the report lists the failures
 	judge(t, report, out)
 }
 

@@ -10,7 +10,7 @@ type request struct {
 	before string // setup request, sent before each attempt
 }
 
-// requests covers the routes that need more than the default path.
+// requests lists custom requests for routes that cannot be called with the default path alone.
 var requests = map[string][]request{
 	"PUT /api/cluster-name":                {{body: `{"name":"n"}`}},
 	"POST /api/all-configuration":          {{body: `{}`}},

@@ -22,8 +22,8 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-// The authorization matrix has a row for each HTTP API route and a cell for each combination of tag and permissions. It
-// is recorded from RabbitMQ. ownRights covers routes that RabbitMQ 3.10 lacks or that deliberately differ.
+// The authorization matrix, recorded from RabbitMQ, has a row per HTTP API route and a cell per combination of user tag and
+// permissions. ownRights covers routes that RabbitMQ 3.10 lacks or that deliberately differ.
 const (
 	recordedRights = "testdata/rights-3.10.txt"
 	ownRights      = "testdata/rights.txt"
@@ -59,7 +59,7 @@ var refusals = map[string]byte{
 	"401 access to exchange 'amq.default' in vhost 'v' refused for user 'user'":                      'D',
 }
 
-// whichAccess matches the missing permission, which RabbitMQ names since 3.12.
+// whichAccess matches the name of the missing permission, which RabbitMQ has included in errors since 3.12.
 var whichAccess = regexp.MustCompile(`(configure|write|read) access`)
 
 // open lists the only API routes that need no authentication: four health checks. The UI assets and the OAuth login
@@ -71,7 +71,7 @@ var open = []string{
 	"GET /api/health/checks/ready-to-serve-clients",
 }
 
-// asked is a broker whose responses fill an authorization matrix.
+// asked is a broker that the test queries to build an authorization matrix.
 type asked struct {
 	*testing.T
 	http, amqp string
@@ -267,7 +267,7 @@ func (b *asked) try(user, method, path, body string) (cell byte, let string) {
 	return '+', fmt.Sprint(code)
 }
 
-// matrix has the rows of all routes that the broker serves.
+// matrix returns the authorization matrix, with rows for every route that the broker serves.
 func (b *asked) matrix(lines []string) map[string]string {
 	rows := make(map[string]string)
 	for _, line := range lines {

@@ -94,7 +94,7 @@ func limit(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-// start runs a single node that should not start; later arguments win.
+// start runs a single node that is expected to fail at startup. args override the default flags.
 func start(t *testing.T, args []string) (code int, out string) {
 	t.Helper()
 	bin, err := cluster.Binary()

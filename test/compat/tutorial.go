@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// Styles lists pika's calling conventions: the 0.x tutorials' and the current one.
+// Styles lists pika's two calling conventions: the old one used by the 0.x tutorials, and the current one.
 var Styles = [...]string{"old", "new"}
 
 // restartLimit is how long a killed cluster may take to serve again.

@@ -149,7 +149,7 @@ func (p *project) manages(ctx context.Context, t *testing.T) {
 	}
 }
 
-// whole waits until the returning node is ready and every node sees all others as running.
+// whole waits until the rejoining node is ready and every node reports all others as running.
 func (p *project) whole(ctx context.Context, t *testing.T, back string) {
 	t.Helper()
 	p.must(ctx, t, "docker", "exec", p.ids[back], "rabbitmqctl", "-q", "await_startup", "-t", "60")

@@ -112,8 +112,8 @@ func found(s *parser.VectorSelector, nodes [][]labels.Labels) (at int) {
 	return at
 }
 
-// joined checks that a scrape has exactly one of the series that RabbitMQ's panels join on. Two would be a query error,
-// and none an empty panel.
+// joined checks that the series that RabbitMQ's panels join on appears exactly once in a scrape. A duplicate would cause a
+// query error, and a missing series would leave the panels empty.
 func joined(t *testing.T, node string, series []labels.Labels) {
 	t.Helper()
 	var identities []labels.Labels
@@ -183,7 +183,7 @@ func scrape(t *testing.T, ctx context.Context, n *cluster.Node, path string) (li
 	return list
 }
 
-// publish sends messages to a few queues, and so to several groups.
+// publish sends messages to a few queues, so that several queue groups have traffic.
 func publish(t *testing.T, ctx context.Context, address string) {
 	t.Helper()
 	conn, err := amqp.Dial("amqp://guest:guest@" + address)

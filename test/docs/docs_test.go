@@ -15,7 +15,7 @@ import (
 
 const limit = 3 * time.Minute
 
-// started is the document that begins with `make run`.
+// started is the path of the Getting started guide, which begins with `make run`.
 const started = "../../docs/start/getting-started.md"
 
 func TestShellBlocksRun(t *testing.T) {
@@ -71,7 +71,7 @@ func start(ctx context.Context, t *testing.T) *cluster.Warren {
 	return cluster.RunForTest(ctx, t, cluster.Options{})
 }
 
-// programs runs `make build` in dir, with the prebuilt binary in place of the compiler, and returns the bin directory.
+// programs runs `make build` in dir, using the prebuilt binary instead of compiling, and returns the bin directory.
 func programs(t *testing.T, dir string) string {
 	t.Helper()
 	binary, err := cluster.Binary()

@@ -22,8 +22,8 @@ const (
 
 var move = flag.Bool("move", false, "move clients from RabbitMQ, too, which takes half a minute")
 
-// TestMoveFromRabbitMQ runs the guide's commands. It first migrates a queue without clients. It then takes
-// the blue-green route with a publisher and a consumer at work, and a queue that has no consumer.
+// TestMoveFromRabbitMQ runs the migration guide's commands. It first migrates a queue without clients. It then does a
+// blue-green migration with an active publisher and consumer, and a queue that has no consumer.
 func TestMoveFromRabbitMQ(t *testing.T) {
 	if !*move {
 		t.Skip("requires -move")

@@ -18,7 +18,7 @@ import (
 	"github.com/warrenmq/warren/test/ports"
 )
 
-// usual are the ports of `make run`, except those of STOMP, which it skips if the offset puts them out of range.
+// usual lists the ports of `make run`. It omits the STOMP ports, which `make run` skips if the offset is too large.
 var usual = []int{1883, 1884, 1885, 5672, 5673, 5674, 7946, 7947, 7948, 7956, 7957, 7958, 15672, 15673, 15674, 15692, 15693, 15694}
 
 // TestReadme follows a new user's steps: `make run` in an empty directory, the program and commands in the README and
@@ -49,7 +49,7 @@ func TestReadme(t *testing.T) {
 	t.Logf("exited %.1f s after Ctrl-C", time.Since(interrupted).Seconds())
 }
 
-// checkFailover checks the output of Getting started: the killed node led the queue, and another leader has all its messages.
+// checkFailover checks the guide's output: the killed node was the queue's leader, and the new leader has every message.
 func checkFailover(t *testing.T, output string) {
 	t.Helper()
 	failover := regexp.MustCompile(`(?s)\norders\s+node1\s.*cat data/node1/lock.*kill -9.*\norders\s+node[23]\s.*\none order\nafter the crash\n`)
@@ -105,7 +105,7 @@ func makeRun(ctx context.Context, t *testing.T, folder string, offset int) (stop
 	return func() {
 		check(t, cmd.Cancel())
 		after, err := io.ReadAll(said) // returns when the last process has exited
-		_ = cmd.Wait()                 // make says that it was interrupted
+		_ = cmd.Wait()                 // make exits with an error when interrupted
 		if err != nil || !strings.Contains(string(after), "stopping\n") || strings.Contains(string(after), "killing it") {
 			t.Errorf("after Ctrl-C: %s%s, %v", after, wrong.String(), err)
 		}

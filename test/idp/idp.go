@@ -34,7 +34,7 @@ type Provider struct {
 	codes map[string]url.Values // authorization request parameters, by code
 }
 
-// New runs a provider until the test ends, over HTTPS if secure.
+// New starts a provider that runs until the test ends. It serves HTTPS if secure is set.
 func New(t testing.TB, secure bool) *Provider {
 	t.Helper()
 	p := &Provider{Audience: Audience, t: t, codes: make(map[string]url.Values)}

@@ -14,7 +14,7 @@ const (
 	more = 200
 )
 
-// clients publish and consume until they are told to stop.
+// clients is a set of publishers and consumers that run until stopped.
 type clients struct{ *traffic.Clients }
 
 func work(ctx context.Context, t *testing.T) clients {

@@ -51,7 +51,7 @@ func TestDeploymentGuideCommands(t *testing.T) {
 	clients.goOn(ctx, t, "five nodes")
 	run(ctx, t, root, fewer)
 	clients.goOn(ctx, t, "four nodes")
-	// A forgotten node rejoins under the same name with a new volume, and is removed again.
+	// A node that was removed from the cluster rejoins under the same name with a new volume, and is removed again.
 	run(ctx, t, root, `
 		kubectl delete pvc data-warren-4
 		helm upgrade warren deploy/helm/warren --reset-then-reuse-values --set replicas=5

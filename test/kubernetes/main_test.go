@@ -20,7 +20,7 @@ const programs = "../../bin/kubernetes/bin"
 
 var required = flag.Bool("cluster", false, "fail where no Kubernetes can run, instead of leaving the tests out")
 
-// impossible is the reason why no Kubernetes cluster can be started.
+// impossible is non-nil if this machine cannot run a Kubernetes cluster, and gives the reason.
 var impossible error
 
 func TestMain(m *testing.M) {

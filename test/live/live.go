@@ -21,8 +21,8 @@ const stopTimeout = 3 * time.Minute
 type Node struct {
 	Name string
 	Dir  string // data directory, short enough for a socket path
-	AMQP string // where clients connect
-	HTTP string // where the management API is
+	AMQP string // AMQP listener address
+	HTTP string // management API address
 }
 
 // Start starts a cluster with the settings in cfg and returns when all nodes are ready.

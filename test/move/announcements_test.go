@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/test/roundtrip"
 )
 
-// announcements determines which observed differences a migration's report has announced. The report must name both the
-// object and the kind of change, because nearly every queue has some finding.
+// announcements determines which observed differences the migration report warned about. The report must name both the object
+// and the kind of change, because nearly every queue appears in the report for some reason.
 type announcements struct {
 	report    migrationReport
 	vhost     string
@@ -28,8 +28,8 @@ func (a announcements) says(object, words string) bool {
 	})
 }
 
-// normalize undoes the field moves that the report announces, so that the values are still compared. It also masks
-// dead-letter timestamps, because the reference was built at another time.
+// normalize moves back the fields that the report says were relocated, so that their values are still compared. It also masks
+// dead-letter timestamps, because the reference state was built at a different time.
 func (a announcements) normalize() {
 	moved := map[string]string{"Headers.x-migrated-exchange": "Exchange", "Annotations.x-migrated-exchange": "Annotations.x-exchange"}
 	for subject := range a.want {
@@ -50,7 +50,7 @@ func (a announcements) normalize() {
 	}
 }
 
-// convertDeaths gives an x-opt-deaths annotation the names and types of x-death.
+// convertDeaths converts an x-opt-deaths annotation to the field names and types of x-death.
 func convertDeaths(r roundtrip.Record) {
 	names := strings.NewReplacer("x-opt-deaths", "x-death", "first-time", "time", "last-time", "time", ".ttl", ".original-expiration")
 	types := strings.NewReplacer("uint64(", "int64(", "uint32(", "string(")
@@ -62,7 +62,8 @@ func convertDeaths(r roundtrip.Record) {
 	}
 }
 
-// withoutTimestamps removes the probes that an announced timestamp binding may match: the timestamp, and the equal integer.
+// withoutTimestamps drops the probe messages that could match a timestamp binding flagged in the report: the probe with that
+// timestamp, and the probe with the same value as an integer.
 func (a announcements) withoutTimestamps(exchange string, arrivals []roundtrip.Record) []roundtrip.Record {
 	return slices.DeleteFunc(append([]roundtrip.Record{}, arrivals...), func(r roundtrip.Record) bool {
 		queue, value, _ := strings.Cut(r.ID, ":")

@@ -26,8 +26,8 @@ const (
 	pollInterval = 100 * time.Millisecond
 )
 
-// Broker is a running RabbitMQ or Warren cluster with the user guest. It is removed when the test ends.
-// Its methods fail the test on an error, so only the test's goroutine may call them, except for Request.
+// Broker is a running RabbitMQ or Warren cluster with the user guest. It is removed when the test ends. All methods except
+// Request fail the test on an error, and so must be called from the test's goroutine.
 type Broker struct {
 	*cluster.Set
 	Warren *cluster.Warren // nil for RabbitMQ
@@ -42,7 +42,7 @@ func RabbitMQ(t testing.TB, plugins ...string) *Broker {
 	return RabbitMQWith(t, cluster.RabbitMQOptions{Plugins: plugins})
 }
 
-// RabbitMQWith is RabbitMQ with more options, such as lines of rabbitmq.conf.
+// RabbitMQWith is like the RabbitMQ function, but takes options such as extra lines for rabbitmq.conf.
 func RabbitMQWith(t testing.TB, o cluster.RabbitMQOptions) *Broker {
 	t.Helper()
 	root, err := cluster.Root()
@@ -51,7 +51,7 @@ func RabbitMQWith(t testing.TB, o cluster.RabbitMQOptions) *Broker {
 	return startRabbitMQ(t, o, "make rabbitmq")
 }
 
-// DebianRabbitMQ is RabbitMQWith for the distribution's package, which is RabbitMQ 3.10 in Debian 12.
+// DebianRabbitMQ is like RabbitMQWith, but runs the distribution's package (RabbitMQ 3.10 in Debian 12).
 func DebianRabbitMQ(t testing.TB, o cluster.RabbitMQOptions) *Broker {
 	t.Helper()
 	return startRabbitMQ(t, o, "test/deps rabbitmq")
@@ -134,8 +134,8 @@ func (b *Broker) Restart() {
 	}
 }
 
-// Request calls the HTTP API of the first node that responds. The path follows "/api/" and is already escaped.
-// An empty body sends none. If result is not nil, the response is decoded into it.
+// Request calls the HTTP API of the first node that responds. path is relative to "/api/" and must already be escaped. body
+// may be empty. If result is not nil, the response is decoded into it.
 func (b *Broker) Request(method, path, body string, result any) (err error) {
 	// A keep-alive connection would not survive a restart.
 	client := &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
@@ -148,7 +148,7 @@ func (b *Broker) Request(method, path, body string, result any) (err error) {
 	return err
 }
 
-// Do is a Request that must succeed, such as Do("PUT", "queues/%2F/orders", `{"durable":true}`).
+// Do is like Request, but fails the test on an error. Example: Do("PUT", "queues/%2F/orders", `{"durable":true}`).
 func (b *Broker) Do(method, path, body string) {
 	b.t.Helper()
 	check(b.t, b.Request(method, path, body, nil))
@@ -207,7 +207,7 @@ func (b *Broker) Ready(vhost, queue string) int {
 	return q.Messages
 }
 
-// Command prepares warrenctl for the first node of a Warren cluster, in a temporary directory.
+// Command returns a warrenctl command that targets the first Warren node and runs in a temporary directory.
 func (b *Broker) Command(args ...string) *exec.Cmd {
 	b.t.Helper()
 	binary, err := cluster.Binary()

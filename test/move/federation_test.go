@@ -33,8 +33,8 @@ func TestExchangeFederation(t *testing.T) {
 	t.Run("Warren is upstream", func(t *testing.T) { federateThroughKills(w.For(t), r.For(t), "pushed") })
 }
 
-// federateExchange federates the topic exchange "down" in a new vhost from the exchange "up", and binds the queue "q"
-// to it. It returns the status of the running link.
+// federateExchange creates a vhost in which the topic exchange "down" has the exchange "up" as its upstream, and binds the
+// queue "q" to "down". It returns the status of the running link.
 func federateExchange(up, down *Broker, vhost string) (link map[string]any) {
 	uris := createVHosts(up, down, vhost)
 	down.Do("PUT", "exchanges/"+vhost+"/down", `{"type":"topic","durable":true}`)

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	window     = 200 // unconfirmed publishes, and unacknowledged deliveries
+	window     = 200 // limit on unconfirmed publishes, and on unacknowledged deliveries
 	numberSize = 8
 )
 
@@ -26,7 +26,7 @@ type Counts struct {
 	Confirmed  int // publishes that the broker confirmed
 	Received   int // distinct messages that were delivered
 	Missing    int // confirmed but not delivered
-	Duplicates int // deliveries after a message's first
+	Duplicates int // repeated deliveries of a message
 	Reordered  int // first deliveries that followed a message with a higher number
 	Foreign    int // deliveries of messages that this ledger did not publish
 }
@@ -95,7 +95,7 @@ func (l *Ledger) StartConsumer(b *Broker, vhost, queue string, arguments amqp.Ta
 	})
 }
 
-// start runs a session on a new connection each time that the previous one fails.
+// start runs session in the background, and reruns it on a new connection after each failure.
 func (l *Ledger) start(b *Broker, vhost string, session func(context.Context, *amqp.Channel) error) (stop func()) {
 	ctx, cancel := context.WithCancel(l.t.Context())
 	var running sync.WaitGroup
@@ -120,7 +120,7 @@ func (l *Ledger) start(b *Broker, vhost string, session func(context.Context, *a
 	return stop
 }
 
-// publish sends a batch and waits for its confirms, until next returns 0.
+// publish sends batches until next returns 0, and waits for the confirms of each batch.
 func (l *Ledger) publish(ctx context.Context, ch *amqp.Channel, r Route, next func() int, interval time.Duration) error {
 	if err := ch.Confirm(false); err != nil {
 		return err
@@ -214,8 +214,8 @@ func (l *Ledger) AwaitReceived(n int) {
 	l.Await(func(c Counts) bool { return c.Received >= goal })
 }
 
-// CheckNoLoss waits until every confirmed message is delivered. Stop the publishers first.
-// It fails the test if a message is lost or foreign, or if none was confirmed. The caller judges duplicates and order.
+// CheckNoLoss waits until every confirmed message is delivered. Stop the publishers first. It fails the test on a lost or
+// unknown message, or if no message was confirmed. The caller must check duplicates and ordering.
 func (l *Ledger) CheckNoLoss() Counts {
 	l.t.Helper()
 	c := l.Await(func(c Counts) bool { return c.Missing == 0 })

@@ -132,7 +132,7 @@ func (m *migration) wantMixed(queue string, messages []any) {
 }
 
 func migrateMixedQueues(m *migration) {
-	// RabbitMQ ends the session when it converts one of these two.
+	// RabbitMQ ends the AMQP 1.0 session when it tries to convert either of these two messages.
 	decimal := amqp.Publishing{Body: []byte("d"), Headers: amqp.Table{"price": amqp.Decimal{Scale: 2, Value: 150}}}
 	uuid := &amqp10.Message{Data: [][]byte{{1}}, ApplicationProperties: map[string]any{"id": amqp10.UUID{1}}}
 	queues := make(map[string][]any)
@@ -163,7 +163,8 @@ func migrateRequeued(m *migration) {
 	}
 	m.publishMixed("long", amqp.Table{"x-queue-type": "quorum"}, long)
 	poison := []any{amqp.Publishing{Body: []byte("d"), Headers: amqp.Table{"price": amqp.Decimal{Scale: 2, Value: 150}}}, mixedMessages()[1], long[0]}
-	// The decimal is the last requeued message, because later ones would overtake it, as the plan says.
+	// The message with a decimal header is requeued last, because later messages would overtake it, as the migration plan
+	// warns.
 	mixed := append([]any{poison[1], mixedMessages()[0], poison[0]}, mixedMessages()...)
 	m.publishMixed("poison", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 2}, poison)
 	requeue := func(queue string, n, total int) {
@@ -203,7 +204,7 @@ func migrateRequeued(m *migration) {
 	m.wantMixed("long", long)
 	m.wantMixed("poison", poison)
 
-	// Warren refuses the first message. Both are at the limit, so the source drops them.
+	// Warren rejects the first message. Both messages are at the delivery limit, so the source drops them.
 	refused := []any{amqp.Publishing{Body: make([]byte, 100)}, long[0]}
 	m.publishMixed("refused", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 1}, refused)
 	m.warren.Do("PUT", "policies/"+m.vhost+"/small", `{"pattern":"^refused$","definition":{"max-length-bytes":10}}`)

@@ -44,7 +44,7 @@ func wantOutcome(t *testing.T, r migrate.Result, name string, status migrate.Sta
 	}
 }
 
-// connectTo opens a channel with confirms to one node of the source, which then hosts the queues that it declares.
+// connectTo opens a channel in confirm mode to one source node. Queues declared on the channel live on that node.
 func (m *migration) connectTo(node int) (*amqp.Connection, *amqp.Channel) {
 	conn, err := amqp.Dial(m.rabbit.URIs(m.vhost)[node])
 	check(m.t, err)
@@ -68,7 +68,8 @@ func declareWithTen(t *testing.T, ch *amqp.Channel, name string, arguments amqp.
 	}
 }
 
-// migrateHiddenMessages starts a migration before RabbitMQ's statistics can show the messages that AMQP does not count.
+// migrateHiddenMessages starts a migration while some messages are hidden: AMQP message counts omit them, and RabbitMQ's
+// statistics do not show them yet.
 func migrateHiddenMessages(t *testing.T, m *migration) {
 	conn, ch := m.connectTo(len(m.rabbit.Nodes) - 1)
 	manyHeaders := amqp.Table{}
@@ -114,7 +115,7 @@ func migrateHiddenMessages(t *testing.T, m *migration) {
 	}
 }
 
-// migrateFromOtherNodes has two streams that no single node can read, and then a classic queue whose node is down.
+// migrateFromOtherNodes migrates two streams that have no node in common, and then a classic queue whose node is down.
 func migrateFromOtherNodes(t *testing.T, m *migration) {
 	for node := range 2 {
 		_, ch := m.connectTo(node)

@@ -56,7 +56,7 @@ func (m *migration) finish(wantCode int, flags ...string) (report migrationRepor
 	var stderr bytes.Buffer
 	cmd := m.command(flags...)
 	cmd.Stderr = &stderr
-	out, _ := cmd.Output() // judged by the exit code
+	out, _ := cmd.Output() // the exit code is checked instead
 	if code := cmd.ProcessState.ExitCode(); code != wantCode || json.Unmarshal(out, &report) != nil {
 		m.t.Fatalf("exit code %d, want %d\n%s\n%s", code, wantCode, out, &stderr)
 	}
@@ -85,7 +85,7 @@ func (m *migration) interrupt(n, wantCode int, fault func(*os.Process)) {
 				client.Close()
 				continue
 			}
-			// A copy fails when either side is killed, which the migration reports.
+			// io.Copy fails when either side is killed. The migration reports that failure itself.
 			copying.Go(func() { _, _ = io.Copy(client, server); client.Close() })
 			copying.Go(func() { _, _ = io.Copy(server, io.TeeReader(client, valve)); server.Close() })
 		}
@@ -109,7 +109,7 @@ func (m *migration) interrupt(n, wantCode int, fault func(*os.Process)) {
 	}
 }
 
-// migrationValve blocks writes beyond a budget of bytes until it is opened.
+// migrationValve lets a fixed number of bytes through, then blocks writes until the valve is opened.
 type migrationValve struct {
 	budget          atomic.Int64
 	reach           func()
@@ -221,7 +221,7 @@ func migrateInterruptedTwice(t *testing.T, m *migration) {
 	result := m.finish(0).Comparison
 	took := time.Since(began)
 
-	const mostDuplicates = 4 * 1000 // queues in parallel, times the window
+	const mostDuplicates = 4 * 1000 // number of queues migrated in parallel, times the window size
 	duplicates := m.verify(ledgers)
 	if result.Moved != int64(total) || result.Duplicates != duplicates || duplicates > mostDuplicates {
 		t.Errorf("reported %d moved and %d duplicates, want %d and %d", result.Moved, result.Duplicates, total, duplicates)
@@ -237,7 +237,7 @@ func migrateWithBrokerCrashes(t *testing.T, m *migration) {
 		b.Restart()
 	}
 	result := m.finish(0).Comparison
-	// A message whose acknowledgement RabbitMQ lost after a pass had ended is reported as moved twice.
+	// If RabbitMQ loses an acknowledgement after a migration pass has ended, the report counts that message twice.
 	if duplicates := m.verify(ledgers); result.Moved < total || result.Moved+result.Duplicates != total+duplicates {
 		t.Errorf("reported %d moved and %d duplicates, want %d and %d", result.Moved, result.Duplicates, total, duplicates)
 	}

@@ -77,7 +77,7 @@ func (c pluginClient) next(messages <-chan amqp.Delivery) amqp.Delivery {
 	}
 }
 
-// events causes every kind of event, and returns the events. setDiskLimit sets the node's free disk space limit.
+// events triggers every kind of event and returns the event messages. setDiskLimit sets the node's free disk limit.
 func (c pluginClient) events(setDiskLimit func(string) error) (events []amqp.Delivery) {
 	messages := c.observe("amq.rabbitmq.event")
 	await := func(key string) {

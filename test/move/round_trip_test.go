@@ -20,8 +20,8 @@ var (
 	firstRoundTrip = flag.Uint64("from", 1, "the seed of the first random state")
 )
 
-// Observing a state consumes it, so each state is built twice in RabbitMQ: as the reference, and as the migration's
-// source.
+// Inspecting a broker's state consumes its messages, so each state is built twice in RabbitMQ: once as the reference, and
+// once as the migration's source.
 func TestRandomStatesSurviveMigration(t *testing.T) {
 	rabbit, warren := RabbitMQ(t, roundtrip.RabbitMQPlugins()...), Warren(t, cluster.Options{Protocols: true})
 	for seed := *firstRoundTrip; seed < *firstRoundTrip+*roundTrips; seed++ {

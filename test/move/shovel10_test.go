@@ -20,7 +20,7 @@ func TestAMQP10Shovels(t *testing.T) {
 	t.Run("released messages", func(t *testing.T) { shovelToExchange10(t, r.For(t), w.For(t)) })
 }
 
-// end10 returns the keys of an AMQP 1.0 end. side is src or dest.
+// end10 returns the shovel settings for an AMQP 1.0 endpoint. side is "src" or "dest".
 func end10(side, uri, address string) shovelKeys {
 	return shovelKeys{side + "-protocol": "amqp10", side + "-uri": uri, side + "-address": address}
 }
@@ -62,7 +62,7 @@ func shovelRoundTrip10(t *testing.T, r, w *Broker) {
 	}
 }
 
-// pauseShovels10 moves messages from RabbitMQ over AMQP 1.0 into AMQP 0-9-1, and the other way back.
+// pauseShovels10 shovels messages out of RabbitMQ from AMQP 1.0 to AMQP 0-9-1, and back in the opposite direction.
 func pauseShovels10(t *testing.T, r, w *Broker) {
 	r.Declare("/", "backlog", amqp.Table{"x-queue-type": "quorum"})
 	r.Declare("/", "returned", amqp.Table{"x-queue-type": "quorum"})
@@ -85,8 +85,8 @@ func pauseShovels10(t *testing.T, r, w *Broker) {
 	}
 }
 
-// shovelToExchange10 checks that a shovel keeps an unroutable message if configured to, and always keeps one for a
-// deleted exchange.
+// shovelToExchange10 checks that a shovel keeps an unroutable message if configured to do so. If the exchange has been
+// deleted, the shovel must always keep the message.
 func shovelToExchange10(t *testing.T, r, w *Broker) {
 	create := func() { r.Do("PUT", "exchanges/%2F/target", `{"type":"fanout"}`) }
 	bind := func() { r.Do("POST", "bindings/%2F/e/target/q/routed", "{}") }

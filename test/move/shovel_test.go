@@ -97,7 +97,8 @@ func compareShovels(t *testing.T, r, w *Broker) {
 			b.Do("DELETE", "shovels/vhost/%2F/"+protocol, "")
 		}
 		if protocol == "local" {
-			// RabbitMQ's local shovels write directly to the queue, which keeps the routing, and show no URI.
+			// RabbitMQ's local shovels show no URI. They write directly to the queue, so the exchange and routing key are
+			// kept.
 			messages[0].Exchange, messages[0].RoutingKey, statuses[0]["dest_uri"] = "", protocol, "amqp://"
 		}
 		if !reflect.DeepEqual(messages[0], messages[1]) {

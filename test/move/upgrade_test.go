@@ -20,7 +20,7 @@ import (
 var releasedBinary = flag.String("released", "bin/releases/820c1b98065a99f3cd4d798db662f620a23b6ca8/warren",
 	"the first release's program, relative to the repository; test/promises builds it")
 
-// The first release stores shovels and upstreams without running them, also while some nodes are already upgraded.
+// Warren's first release stores shovels and upstreams but does not run them, even in a partly upgraded cluster.
 func TestLinksStoredByTheFirstReleaseStartPaused(t *testing.T) {
 	root, err := cluster.Root()
 	check(t, err)

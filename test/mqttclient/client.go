@@ -29,7 +29,7 @@ type Encodable interface {
 	Append(dst []byte, v packet.Version) []byte
 }
 
-// Send writes packets in one piece.
+// Send sends the packets in a single write.
 func (c *Client) Send(packets ...Encodable) error {
 	var b []byte
 	for _, p := range packets {

@@ -20,7 +20,7 @@ type outgoing struct {
 	accepted bool // PUBREC has arrived
 }
 
-// Step is what a packet from the server means to the application.
+// Step is the stage of a message's QoS flow that a server packet reports to the application.
 type Step uint8
 
 // The steps of a sent message, followed by those of a received message.
@@ -29,7 +29,7 @@ const (
 	Accepted       // PUBACK or PUBREC
 	Refused        // PUBACK or PUBREC with a failure reason code
 	Completed      // PUBCOMP
-	Received       // a PUBLISH that the application must get
+	Received       // a PUBLISH to deliver to the application
 	Released       // the PUBREL of a received message
 )
 
@@ -40,7 +40,7 @@ type Outcome struct {
 	Reply   Encodable // nil if there is none
 }
 
-// InFlight returns the number of sent messages whose exchanges are not complete.
+// InFlight returns the number of sent messages whose QoS flow is not complete.
 func (s *Session) InFlight() int { return len(s.sent) }
 
 // Uses reports whether a sent message still occupies a packet ID.
@@ -50,7 +50,7 @@ func (s *Session) find(id uint16) int {
 	return slices.IndexFunc(s.sent, func(o *outgoing) bool { return o.ID == id })
 }
 
-// Store keeps a QoS 1 or 2 message until its exchange is complete. Call it before sending the message.
+// Store keeps a QoS 1 or 2 message until its QoS flow is complete. Call it before sending the message.
 func (s *Session) Store(p *packet.Publish) { s.sent = append(s.sent, &outgoing{Publish: *p}) }
 
 // Resend returns the packets that must follow the CONNACK of a resumed session.

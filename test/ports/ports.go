@@ -17,8 +17,8 @@ const (
 	lastPort  = 31999
 )
 
-// Each process allocates ports sequentially from its own starting point, so that a port that is not bound yet is never
-// given to two nodes.
+// Each process allocates ports sequentially from its own starting point. This prevents handing out a port twice before the
+// first node has bound it.
 var (
 	begin     = rand.Uint32N(lastPort - firstPort)
 	handedOut atomic.Uint32

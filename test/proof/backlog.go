@@ -20,11 +20,11 @@ const (
 	backlogSlack    = 256 << 20 // allowance for preallocated segments in the short form, whose backlog is small
 	backlogDrain    = 0.8       // minimum fraction of the baseline drain rate
 	backlogStart    = 10 * time.Second
-	backlogRounds   = 8 // drains of the short form
+	backlogRounds   = 8 // number of drain rounds in the proof's short form
 )
 
-// backlog fills one queue that nobody consumes from, then drains it in order.
-// -n gives millions of messages.
+// backlog fills one queue that has no consumers, then drains it in order. The -n flag sets the number of messages, in
+// millions.
 func backlog(ctx context.Context, r *run) error {
 	count := r.size(backlogMessages, backlogShort, 1_000_000)
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
@@ -139,7 +139,7 @@ func (b *backlogRun) holds(r *run, idle, before []int64, count int) error {
 	return nil
 }
 
-// restarts kills the queue's leader and checks how soon it serves clients again.
+// restarts kills the queue's leader and checks how soon that node serves clients again.
 func (b *backlogRun) restarts(ctx context.Context, r *run) error {
 	n, err := b.w.QueueLeader(ctx, b.queue)
 	if err != nil {

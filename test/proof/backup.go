@@ -78,8 +78,8 @@ func (b *backupProof) source(ctx context.Context, w *cluster.Warren) error {
 }
 
 func (b *backupProof) target(ctx context.Context, w *cluster.Warren) error {
-	// The load has already used the cluster, so its default user, whose salt differs from the backup's, counts as a
-	// conflict.
+	// The load has already used the target cluster, so the restore reports the default user as a conflict: the user's
+	// password salt differs from the one in the backup.
 	if err := b.measure(ctx, w, "restore", len(w.Nodes), "--overwrite"); err != nil {
 		return err
 	}
@@ -149,13 +149,13 @@ func (b *backupProof) measure(ctx context.Context, w *cluster.Warren, command st
 	return nil
 }
 
-// startBackupLoad publishes and consumes behind a backlog, until stop is called.
+// startBackupLoad publishes to and consumes from a queue with a backlog, until stop is called.
 func startBackupLoad(ctx context.Context, w *cluster.Warren, queue string) (stop func() (messages uint64, err error), err error) {
 	const backlog, round = 2000, 500
 	if err := declare(ctx, w.Nodes[1], queue); err != nil {
 		return nil, err
 	}
-	// Each round's consumer leaves prefetched messages behind, which come back flagged.
+	// Each round's consumer leaves prefetched messages unacknowledged, so they come back marked redelivered.
 	p := &pump{queue: queue, size: 1024, window: round}
 	p.changes = func() int { return int(p.next) }
 	if err := p.fill(ctx, w.Nodes[1], backlog); err != nil {
@@ -188,7 +188,7 @@ func startBackupLoad(ctx context.Context, w *cluster.Warren, queue string) (stop
 	}, nil
 }
 
-// runWatchingMemory runs cmd. It returns, in MB, the highest growth of each node's memory and the command's peak.
+// runWatchingMemory runs cmd, and returns each node's peak memory growth and the command's peak memory, in MB.
 func runWatchingMemory(w *cluster.Warren, cmd *exec.Cmd) (nodes []int64, tool int64, err error) {
 	before, err := eachNode(w, (*cluster.Node).OwnMemory)
 	if err != nil {
@@ -289,7 +289,7 @@ func (b *backupProof) digest(file io.Reader) (map[string]queueDigest, error) {
 			}
 			fields := *m
 			if fields.Body = nil; section.Kind != backup.KindStream {
-				fields.Seq = 0 // only a stream keeps its numbers
+				fields.Seq = 0 // only streams keep their sequence numbers
 			}
 			fmt.Fprintf(&hash, "%v", fields)
 			hash.Write(m.Body)

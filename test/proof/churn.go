@@ -23,8 +23,8 @@ const (
 	churnOverhead     = 500 * churnWindow // per-message overhead that counts as live bytes
 )
 
-// churn moves many bytes through a queue whose first message stays
-// unacknowledged, and watches the disks. -n gives GiB.
+// churn sends a large volume through a queue whose first message stays unacknowledged, and monitors disk usage. The -n flag
+// sets the volume in GiB.
 func churn(ctx context.Context, r *run) error {
 	gib := r.size(churnGiB, churnShort, 1)
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
@@ -78,7 +78,7 @@ func churn(ctx context.Context, r *run) error {
 	})
 }
 
-// stuck publishes one message and holds it; release acknowledges it.
+// stuck publishes and receives one message, and leaves it unacknowledged until release is called.
 func stuck(ctx context.Context, n *cluster.Node, p *pump) (release func() error, err error) {
 	if err := p.fill(ctx, n, 1); err != nil {
 		return nil, err

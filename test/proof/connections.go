@@ -36,8 +36,8 @@ const (
 	stormLimit      = 30 * time.Second
 	stormFailures   = 100  // 1 in 100 attempts may fail
 	unauthenticated = 1000 // clients that never log in
-	// maxWaves limits the repetitions. The first wave grows structures that are reused: goroutine descriptors,
-	// maps and the buffer of recent log lines. A real leak shows in every wave.
+	// maxWaves limits how many waves of unauthenticated clients connect. The first wave grows structures that are then
+	// reused: goroutine descriptors, maps and the buffer of recent log lines. A real leak shows in every wave.
 	maxWaves      = 3
 	loginLimit    = 10 * time.Second // time limit for a normal login during a wave
 	evictionLimit = 40 * time.Second // time limit for the broker to close all unauthenticated sockets
@@ -286,7 +286,7 @@ func inUse(ctx context.Context, n *cluster.Node) (int64, error) {
 	return sum, nil
 }
 
-// residentMemory is the RSS of a node after warrenctl force_gc.
+// residentMemory returns a node's RSS after warrenctl force_gc.
 func residentMemory(ctx context.Context, n *cluster.Node) (int64, error) {
 	if err := n.FreeMemory(ctx); err != nil {
 		return 0, err

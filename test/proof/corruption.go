@@ -33,7 +33,7 @@ const (
 type flipCase struct {
 	segment  segmentAge
 	follower bool // the node is a follower until after the bit has flipped
-	restart  bool // a restart after kill -9 detects the corruption, instead of a delivery
+	restart  bool // detect the corruption by restarting after kill -9, not by a delivery
 }
 
 // The short form runs only the first case. A restart reads only the footer of a sealed segment, so it cannot detect a
@@ -74,8 +74,8 @@ func corruption(ctx context.Context, r *run) error {
 	return errors.Join(append(failed, err)...)
 }
 
-// checkBitFlip flips one bit in a segment of a node's log: nothing wrong is delivered, nothing is
-// missing, and the record is repaired without discarding the replica.
+// checkBitFlip flips one bit in a segment of a node's log. No message may be lost or delivered corrupt, and the record must
+// be repaired without discarding the replica.
 func checkBitFlip(ctx context.Context, r *run, d flipCase) error {
 	var o cluster.Options
 	if d.segment == openSegment {
@@ -117,8 +117,8 @@ func checkBitFlip(ctx context.Context, r *run, d flipCase) error {
 	})
 }
 
-// stored fills the queue and returns a caught-up node to corrupt. To get a follower, it drains the group's preferred
-// leader. That node leads again after it is revived, and then reads its own copy.
+// stored fills the queue and returns a caught-up node to corrupt. To get a follower, it puts the group's preferred leader in
+// maintenance mode. Once revived, that node becomes leader again and reads its own replica.
 func stored(ctx context.Context, w *cluster.Warren, p *pump, follower bool) (*cluster.Node, error) {
 	n := w.Nodes[0]
 	if err := declare(ctx, n, p.queue); err != nil { // n becomes the leader
@@ -288,7 +288,7 @@ func hung(ctx context.Context, r *run, w *cluster.Warren, disk *disk) (err error
 	return nil
 }
 
-// system runs one program.
+// system runs an external command.
 func system(ctx context.Context, argv ...string) error {
 	out, err := exec.CommandContext(ctx, argv[0], argv[1:]...).CombinedOutput()
 	if err != nil {

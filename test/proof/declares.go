@@ -18,7 +18,7 @@ const (
 	warmUp          = 50_000 // queues that are declared before the baseline is measured
 	warmUpShort     = 250
 	warmBody        = 16 << 10
-	warmMessages    = 4000             // per group, and more than its log retains
+	warmMessages    = 4000             // messages per group; more than the group's log retains
 	stablePeriod    = 15 * time.Second // longer than a group takes to become idle
 	stableChange    = 0.01             // memory and disk use are stable if they fall by at most this fraction between samples
 	growth          = 1.05
@@ -29,11 +29,11 @@ const (
 	shortSlackFiles = 8
 )
 
-// churnDefinitions declares and deletes many replicated queues and checks for leaks. -n counts 100,000 queues.
+// churnDefinitions declares and deletes many replicated queues and checks for leaks. -n is in units of 100,000 queues.
 //
-// The baseline is measured after a warm-up, because some bounded structures grow once: recent log lines, the index of
-// open segments, and the Go runtime's tables. Memory is the RSS after warrenctl force_gc. The results for unused nodes
-// are only informational.
+// The baseline is measured after a warm-up, because some bounded structures grow once: recent log lines, the index of open
+// segments, and the Go runtime's tables. Memory is the RSS after warrenctl force_gc. The results for unused nodes are only
+// informational.
 func churnDefinitions(ctx context.Context, r *run) error {
 	count, warm := redeclared, warmUp
 	switch {
@@ -48,7 +48,7 @@ func churnDefinitions(ctx context.Context, r *run) error {
 			return err
 		}
 		printFootprints(r, w, "unused", fresh)
-		if !r.short { // the short form has too few queues to fill those structures
+		if !r.short { // the short form has too few queues to fill the bounded structures
 			if err := use(ctx, w); err != nil {
 				return err
 			}
@@ -104,7 +104,7 @@ func use(ctx context.Context, w *cluster.Warren) error {
 	if err != nil {
 		return err
 	}
-	each := (len(s.Groups) + len(w.Nodes) - 1) / len(w.Nodes) // a queue goes to the emptiest group that its node leads
+	each := (len(s.Groups) + len(w.Nodes) - 1) / len(w.Nodes) // a new queue joins the emptiest group led by the declaring node
 	for i, n := range w.Nodes {
 		for k := range each {
 			p := &pump{queue: fmt.Sprintf("used.%d.%d", i, k), size: warmBody, window: 2 * ackEvery}
@@ -226,8 +226,8 @@ func unchanged(ctx context.Context, r *run, w *cluster.Warren, before []footprin
 	return err
 }
 
-// holds reports whether now is within the allowed growth. The kernel may evict pages of the executable, which must not
-// hide a growth of anonymous memory.
+// holds reports whether the footprint "now" is within the allowed growth over f. Anonymous memory is checked separately,
+// because evicted pages of the executable could mask its growth in the RSS.
 func (f footprint) holds(now footprint) bool {
 	return float64(max(now.rss, f.rss+now.anonymous-f.anonymous)) <= growth*float64(f.rss) &&
 		float64(now.disk) <= growth*float64(f.disk) &&

@@ -24,14 +24,14 @@ const (
 // dedupRun is the state that the publishers of the dedup proof share.
 type dedupRun struct {
 	addrs           []string
-	share           int           // messages of each publisher
+	share           int           // number of messages per publisher
 	duration        time.Duration // period over which the messages are spread
 	confirmed, sent atomic.Int64
 }
 
-// dedup publishes numbered messages to a deduplicating queue while its leader is killed, and then
-// counts the stored copies of each. The window holds all IDs, so any of them may be sent again.
-// It does not use the workload of test/chaos, whose history of a million messages would take gigabytes.
+// dedup publishes numbered messages to a deduplicating queue while its leader is killed, and then counts the stored copies of
+// each message. The deduplication window covers all IDs, so any message may be resent. The proof avoids the test/chaos
+// workload, whose history would take gigabytes for a million messages.
 func dedup(ctx context.Context, r *run) error {
 	total := r.size(1_000_000, 50_000, 1_000_000)
 	return withCluster(ctx, r, cluster.Options{}, func(w *cluster.Warren) error {
@@ -73,8 +73,8 @@ func dedup(ctx context.Context, r *run) error {
 	})
 }
 
-// publish sends one publisher's messages in batches. It repeats a batch through the next node if a
-// confirm is missing, and ignores the confirms of one batch in ten. Each batch also repeats some old messages.
+// publish sends one publisher's messages in batches. It resends a batch through the next node if a confirm is missing, and
+// treats the confirms of one batch in ten as missing. Each batch also resends some old messages.
 func (d *dedupRun) publish(ctx context.Context, publisher int) error {
 	began, first, done := time.Now(), publisher*d.share, 0
 	return roam(ctx, d.addrs, publisher, func(ch *amqp.Channel) error {
@@ -114,7 +114,7 @@ func (d *dedupRun) publish(ctx context.Context, publisher int) error {
 	})
 }
 
-// roam calls use with a channel on one node after another, until use succeeds or ctx ends.
+// roam calls the callback with a channel on each node in turn, until the callback succeeds or ctx ends.
 func roam(ctx context.Context, addrs []string, first int, use func(*amqp.Channel) error) error {
 	return wait.Poll(ctx, 50*time.Millisecond, func() error {
 		first++

@@ -21,7 +21,7 @@ const (
 	fullReturn     = 60 * time.Second // time limit for regaining leadership after space is freed
 	fullAnswer     = 10 * time.Second // time limit for blocking or unblocking publishers
 	bulkBody       = 16 << 10
-	bulkMessages   = 10_000 // several segments, so the full disk must refuse one
+	bulkMessages   = 10_000 // spans several segments, so a segment write must fail on the full disk
 	pileMessages   = 50_000 // more than the disks hold
 	pileAnswer     = 2 * time.Minute
 	stockMessages  = 2000
@@ -76,7 +76,7 @@ func diskfull(ctx context.Context, r *run) error {
 	})
 }
 
-// open begins the traffic of one queue.
+// open starts publishing to and consuming from one queue.
 func (f *fullRun) open(ctx context.Context, at *cluster.Node, queue string, shift int) error {
 	addrs := f.w.Addrs()
 	to, from := addrs[shift%len(addrs):], addrs[(shift+1)%len(addrs):] // clients start with the first address
@@ -89,7 +89,7 @@ func (f *fullRun) open(ctx context.Context, at *cluster.Node, queue string, shif
 	return l.awaitConfirms(ctx, drainLimit, l.rate)
 }
 
-// short leaves the first node little disk space. Its groups must move with only a brief gap in confirms.
+// short nearly fills the first node's disk. Leadership must move off that node with only a brief gap in confirms.
 func (f *fullRun) short(ctx context.Context) error {
 	begin := f.watch()
 	if err := f.disk.fill(shortFree); err != nil {
@@ -160,7 +160,7 @@ func (f *fullRun) full(ctx context.Context) error {
 	return err
 }
 
-// restart kills and starts the node whose disk is full. It must either serve clients or exit with code 1.
+// restart kills and restarts the node whose disk is full. The node must either serve clients or exit with code 1.
 func (f *fullRun) restart(ctx context.Context) error {
 	n := f.w.Nodes[0]
 	if err := errors.Join(n.Kill(), n.Start()); err != nil {

@@ -52,7 +52,7 @@ type blockable struct {
 	got     chan amqp.Blocking
 }
 
-// listen opens a publisher to a queue.
+// listen opens a publisher for the queue and subscribes it to connection.blocked.
 func (f *fullRun) listen(ctx context.Context, queue string) (*blockable, error) {
 	c, ch, err := openChannel(ctx, f.w.Nodes[2].AMQP, pumpHeartbeat)
 	if err != nil {

@@ -26,10 +26,10 @@ const (
 	elasticStop     = 20 * time.Second
 	elasticFounding = 3
 	elasticQueues   = 240 // idle queues, spread over all groups
-	elasticUneven   = 25  // allowed difference in queues led per node; they move in groups of just over 20
+	elasticUneven   = 25  // allowed difference in queues led per node; a queue group moves just over 20 at once
 )
 
-// elasticRun is a cluster under traffic whose nodes come and go.
+// elasticRun is a cluster in which nodes are added and removed under load.
 type elasticRun struct {
 	*run
 	w *cluster.Warren
@@ -109,7 +109,7 @@ func (e *elasticRun) consumerAddrs() []string {
 	return []string{e.w.Nodes[2].AMQP, e.w.Nodes[1].AMQP, e.w.Nodes[0].AMQP}
 }
 
-// grow adds nodes, and a queue led by the last.
+// grow adds nodes, and declares a queue led by the last new node.
 func (e *elasticRun) grow(ctx context.Context) error {
 	names := []string{"n4", "n5"}
 	if e.short {
@@ -153,7 +153,7 @@ func (e *elasticRun) shared(ctx context.Context) error {
 	return err
 }
 
-// open starts the traffic of one queue. The queue is declared through the node that is to lead it.
+// open declares a queue through its intended leader, and starts traffic on the queue.
 func (e *elasticRun) open(ctx context.Context, at *cluster.Node, queue string, rate int, consume bool) error {
 	addrs, i := e.w.Addrs()[:elasticFounding], len(e.lanes)%elasticFounding
 	l, err := startLane(ctx, at, traffic.Publisher{Addrs: slices.Concat(addrs[i:], addrs[:i]), Queue: queue, Rate: rate, Window: 5 * rate, Size: elasticSize})
@@ -204,6 +204,6 @@ func (e *elasticRun) removeNode(ctx context.Context, n *cluster.Node) error {
 		return err
 	}
 	e.w.Remove(n)
-	// The other nodes may still consider it alive.
+	// Retry, because the other nodes may still consider the stopped node alive.
 	return wait.Poll(ctx, 100*time.Millisecond, func() error { return e.w.Nodes[0].Forget(ctx, n.Name) })
 }

@@ -45,7 +45,7 @@ func expiry(ctx context.Context, r *run) error {
 	})
 }
 
-// expireBehind returns the longest delay of an expiry.
+// expireBehind lets messages expire behind a backlog, and returns the longest delay past a message's expiry time.
 func expireBehind(ctx context.Context, w *cluster.Warren, queue string, durable bool) (time.Duration, error) {
 	p, dead := &pump{queue: queue, size: 64, window: 4000}, queue+".dead"
 	if err := declare(ctx, w.Nodes[2], dead); err != nil {

@@ -48,7 +48,7 @@ type floodCase struct {
 }
 
 func floods() []floodCase {
-	const under = 2 * 3 * sessionBytes // three edges keep one copy each, and another is in flight or on the leader
+	const under = 2 * 3 * sessionBytes // each of three edge nodes keeps a copy, and a second copy is in flight or on the leader
 	return []floodCase{
 		{
 			what:   "publishers that read nothing, to a replicated queue",
@@ -96,7 +96,7 @@ func floods() []floodCase {
 		},
 		{
 			what:   "consumers that acknowledge nothing, and some that do not read",
-			budget: logCache + floodTransient + 4*windowBytes, // and unackedBytes for each delivery
+			budget: logCache + floodTransient + 4*windowBytes, // plus unackedBytes per delivery
 			clients: func(f *floodRun) []*floodClient {
 				return []*floodClient{
 					f.client(0, floodConsumer{queue: "flood", reads: true}), f.client(2, floodConsumer{queue: "flood", reads: true}),
@@ -204,7 +204,7 @@ func (f *floodRun) span() time.Duration {
 	return 20 * time.Second
 }
 
-// one runs a flood while a well-behaved publisher measures its latency.
+// one runs a single flood while a well-behaved publisher measures confirm latency.
 func (f *floodRun) one(ctx context.Context, kind floodCase) error {
 	clients := kind.clients(f)
 	parts := make([]func(context.Context) error, 0, len(clients)+1)
@@ -276,7 +276,7 @@ func (f *floodRun) discard(ctx context.Context, queues ...string) error {
 	})
 }
 
-// settle waits until no more messages come into a queue, and notes how many it has.
+// settle waits until a queue stops growing, and records its message count.
 func (f *floodRun) settle(ctx context.Context, queue string) error {
 	same := 0
 	return f.await(ctx, queue, func(n int) bool {

@@ -15,8 +15,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// floodAct is the behavior of a flood client. It starts with channel 1 open, and runs until ctx ends and closes the
-// socket.
+// floodAct is the behavior of a flood client. It starts with channel 1 open, and runs until ctx ends, at which point the
+// socket is closed.
 type floodAct interface {
 	act(context.Context, *floodClient, *raw) error
 }
@@ -47,7 +47,7 @@ func (c *floodClient) run(ctx context.Context) error {
 	return nil
 }
 
-// floodPublisher publishes as fast as the socket takes it, and reads nothing.
+// floodPublisher publishes as fast as the socket allows, and never reads.
 type floodPublisher struct {
 	queue               string
 	confirms, mandatory bool
@@ -80,7 +80,7 @@ func (p floodPublisher) act(_ context.Context, c *floodClient, conn *raw) error 
 	}
 }
 
-// floodConsumer consumes without prefetch and acknowledges nothing.
+// floodConsumer consumes with unlimited prefetch and never acknowledges.
 type floodConsumer struct {
 	queue        string
 	reads, noAck bool
@@ -107,8 +107,7 @@ func (k floodConsumer) act(ctx context.Context, c *floodClient, conn *raw) error
 	}
 }
 
-// neighbor publishes to a queue of its own, one message after the other, and
-// measures how long each confirm takes.
+// neighbor is a well-behaved client. It publishes one message at a time to its own queue, and measures the confirm latency.
 type neighbor struct {
 	addr, queue string
 
@@ -122,7 +121,7 @@ func (b *neighbor) run(ctx context.Context) error {
 	return nil
 }
 
-// ended records why the traffic ended, unless it was stopped.
+// ended records the error that ended the traffic, unless ctx was canceled.
 func (b *neighbor) ended(ctx context.Context, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

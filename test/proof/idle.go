@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	idleCPULimit = 3.0      // per cent of a core, each node
+	idleCPULimit = 3.0      // percent of a core, per node
 	idleRSSLimit = 60 << 20 // bytes, each node
 	idleTime     = 20 * time.Second
 )

@@ -73,7 +73,8 @@ func (ls *lanes) watch() time.Time {
 	return time.Now()
 }
 
-// checkGap waits for more confirms from every queue. It returns the longest gap since watch, which must be within the limit.
+// checkGap waits for more confirms from every queue. It returns the longest gap since watch was called, and fails if that gap
+// exceeds limit.
 func (ls *lanes) checkGap(ctx context.Context, limit time.Duration) (gap time.Duration, err error) {
 	for _, l := range *ls {
 		err = errors.Join(err, l.awaitConfirms(ctx, drainLimit, l.rate), l.ledger.Broken())

@@ -11,7 +11,7 @@ import (
 
 const (
 	killPeriod = 5 * time.Second
-	// patientHeartbeat outlasts a busy machine. A killed node resets its connections anyway.
+	// patientHeartbeat is long enough not to time out on a busy machine. A killed node resets its connections anyway.
 	patientHeartbeat = 30 * time.Second
 	// stallLimit is how long the clients may make no progress.
 	stallLimit = time.Minute
@@ -25,8 +25,8 @@ func (r *run) killTime() time.Duration {
 	return time.Minute
 }
 
-// killLeaders kills and restarts the leader of one queue after another, until the progress has
-// reached the total. A kill is postponed while the previous node has not returned.
+// killLeaders kills and restarts each queue's leader in turn, until the workload is complete. Each kill waits until the
+// previously killed node has rejoined.
 func killLeaders(ctx context.Context, r *run, w *cluster.Warren, queues []string, progress func() int, total int) error {
 	tick := time.NewTicker(killPeriod)
 	defer tick.Stop()

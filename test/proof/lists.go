@@ -20,15 +20,15 @@ import (
 const (
 	listed      = 100_000 // queues
 	listedShort = 10_000
-	firstLimit  = time.Second // for a page that has to sort the list
+	firstLimit  = time.Second // time limit for a request that must sort the list
 	pageLimit   = 200 * time.Millisecond
 	scrapeLimit = 100 * time.Millisecond
-	busyFactor  = 5  // factor on the limits in the short form, which may run on a busy machine
-	listAsks    = 20 // the two slowest do not count, because the cached order can expire
+	busyFactor  = 5  // multiplies the limits in the short form, which may run on a busy machine
+	listAsks    = 20 // repeated requests; the two slowest are ignored, because the sort cache can expire
 )
 
-// lists times the requests of the management UI and Prometheus with many queues. It runs once when every tenth queue
-// has a message, and again right after the others get one. -n counts 100,000 queues.
+// lists times management UI and Prometheus requests against many queues. It measures once when every tenth queue has a
+// message, and again right after the other queues get one. -n is in units of 100,000 queues.
 func lists(ctx context.Context, r *run) error {
 	count, patience := listed, time.Duration(1)
 	switch {
@@ -69,12 +69,12 @@ func lists(ctx context.Context, r *run) error {
 	})
 }
 
-// listing is a request to some nodes.
+// listing describes an HTTP request to time on a set of nodes.
 type listing struct {
 	what  string
 	urls  []string
-	first time.Duration // the limit of the first request
-	limit time.Duration // the limit of later requests
+	first time.Duration // time limit for the first request
+	limit time.Duration // time limit for later requests
 	has   string        // regular expression that the response must match
 	pause time.Duration // interval between requests; if set, the result depends on samples and only the last response must match
 }
@@ -91,8 +91,8 @@ func listings(w *cluster.Warren, count int, oldest string) []listing {
 	page := func(what string, number int, query string) listing {
 		return api(what, fmt.Sprintf("queues?page=%d&page_size=100%s", number, query), `"item_count":100,`)
 	}
-	// The queues that got their message earliest sort first. The cached order expires during the requests, so some sort
-	// again.
+	// The queues that got their message earliest sort first. The sort cache expires during the run, so some requests have to
+	// sort again.
 	moving := api("the longest queues of the last minute", "queues?page=1&page_size=100&sort=messages_details.avg&sort_reverse=true&lengths_age=60&lengths_incr=1",
 		`"items":\[{"name":"queue-\d+0"`)
 	moving.pause, moving.limit = time.Second, firstLimit

@@ -55,7 +55,7 @@ func proofs() []proof {
 
 // run holds the options and the output of a proof.
 type run struct {
-	short bool // as in make test-full
+	short bool // run the short form, as make test-full does
 	times int  // the -n flag; 0 selects the default
 	keep  bool // keep the directories of failed clusters
 	out   io.Writer
@@ -96,7 +96,7 @@ func command(ctx context.Context, args []string, out io.Writer) error {
 	flags.IntVar(&r.times, "n", 0, "how many times to repeat, or how much, as the list says (default: the proof's own)")
 	flags.BoolVar(&r.keep, "keep", false, "leave logs and data of a cluster behind after a failure")
 	var names []string
-	for rest := args; ; { // flags may stand before and after the name
+	for rest := args; ; { // flags may come before or after the proof name
 		if err := flags.Parse(rest); err != nil {
 			return err
 		}

@@ -107,8 +107,7 @@ func checkConnected(before, after traffic.Count) error {
 	return nil
 }
 
-// metadataIsRefused tries one write of each kind, each on its own connection,
-// and one read.
+// metadataIsRefused attempts each kind of metadata write on a separate connection, and also one metadata read.
 func (m *minorityRun) metadataIsRefused(ctx context.Context) error {
 	writes := []struct {
 		name string

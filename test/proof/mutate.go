@@ -17,7 +17,7 @@ const (
 	attackLinger = 20 * time.Millisecond
 )
 
-// attacker sends garbage, one connection after the other.
+// attacker sends malformed input on one connection at a time.
 type attacker struct {
 	addr string
 	rng  *rand.Rand
@@ -46,7 +46,7 @@ func (a *attacker) once(ctx context.Context, stream []byte) {
 		defer close(read)
 		io.Copy(io.Discard, c.Conn)
 	}()
-	for len(stream) > 0 { // in pieces of any size
+	for len(stream) > 0 { // write in chunks of random size
 		n := min(len(stream), 1+a.rng.IntN(8192))
 		w, err := c.Write(stream[:n])
 		a.sent += int64(w)

@@ -91,7 +91,7 @@ func (p *pump) fill(ctx context.Context, n *cluster.Node, count int) error {
 	return nil
 }
 
-// drain takes count messages through a node and acknowledges them.
+// drain consumes count messages through a node and acknowledges them.
 func (p *pump) drain(ctx context.Context, n *cluster.Node, count int) error {
 	c, ch, err := openChannel(ctx, n.AMQP, pumpHeartbeat)
 	if err != nil {
@@ -129,7 +129,7 @@ func (p *pump) drain(ctx context.Context, n *cluster.Node, count int) error {
 	return ch.Close() // close-ok shows that the broker has read the acknowledgements
 }
 
-// get takes the next message by basic.get, and does not acknowledge it.
+// get fetches the next message with basic.get, and does not acknowledge it.
 func (p *pump) get(ch *amqp.Channel) (amqp.Delivery, error) {
 	d, ok, err := ch.Get(p.queue, false)
 	switch {
@@ -164,8 +164,8 @@ func (p *pump) take(d amqp.Delivery) error {
 	return nil
 }
 
-// stamp fills a body with copies of the message's number. That reveals both flipped bits and parts of other messages,
-// and costs no more than a copy.
+// stamp fills a body with copies of the message's number. The pattern exposes both flipped bits and bytes from other
+// messages, and is as cheap to write as a memory copy.
 func stamp(body []byte, number uint64) {
 	binary.BigEndian.PutUint64(body, number)
 	for done := 8; done < len(body); done *= 2 {

@@ -23,15 +23,15 @@ const (
 	declaresLimit   = 1_000            // minimum declares per second
 	deliverLimit    = 5 * time.Second  // from the death of a node until every queue has delivered again
 	coldLimit       = 30 * time.Second // from the start of all nodes until every queue has delivered
-	manyCPULimit    = 5.0              // per cent of a core, each node, idle
+	manyCPULimit    = 5.0              // percent of a core, per idle node
 	manyRSSLimit    = 1 << 30          // bytes, each node
 	declarers       = 128              // channels that declare at once
 	fleetHeartbeat  = 10 * time.Second
-	fleetSize       = 24               // connections that consume, and as many that publish
+	fleetSize       = 24               // number of consumer connections, and of publisher connections
 	settleLimit     = 60 * time.Second // time limit for leadership to return to the preferred nodes
 )
 
-// queues measures declares, failover, startup and idle cost with many replicated queues. -n counts 20,000 queues. The
+// queues measures declares, failover, startup and idle cost with many replicated queues. -n is in units of 20,000 queues. The
 // time and memory limits scale with -n, but the idle CPU limit does not.
 func queues(ctx context.Context, r *run) error {
 	n := r.size(manyQueues, manyQueuesShort, manyQueues)
@@ -48,9 +48,9 @@ func queues(ctx context.Context, r *run) error {
 	})
 }
 
-// fleet is many queues with one consumer each.
+// fleet is a large set of queues with one consumer each.
 type fleet struct {
-	times int // multiple of manyQueues, which scales the limits
+	times int // queue count as a multiple of manyQueues; scales the limits
 	names []string
 	seen  []atomic.Uint64 // the latest round that each queue has delivered
 	round uint64
@@ -185,7 +185,7 @@ func (f *fleet) publish(ctx context.Context, addrs []string, message func(queue 
 	})
 }
 
-// served shows that every queue works.
+// served checks that every queue delivers a message.
 func (f *fleet) served(ctx context.Context, r *run, w *cluster.Warren) error {
 	begin := time.Now()
 	addrs := w.Addrs()[:2] // the third node will be killed

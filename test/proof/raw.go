@@ -40,7 +40,7 @@ func hello() []byte {
 	return wire.AppendMethodFrame(b, 1, &wire.ChannelOpen{})
 }
 
-// method reads the next method, leaving out everything else.
+// method returns the next method, skipping all other frames.
 func (c *raw) method() (uint16, wire.Method, error) {
 	for {
 		f, err := c.frames.ReadFrame()

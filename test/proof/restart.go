@@ -102,7 +102,7 @@ func restartOnce(ctx context.Context, w *cluster.Warren, ledger *traffic.Ledger,
 		if err := n.Start(); err != nil {
 			return 0, err
 		}
-		if _, err := n.Log.Await(ctx, mark); err != nil { // its first log line fixes the start order
+		if _, err := n.Log.Await(ctx, mark); err != nil { // wait for the first log line, to enforce the start order
 			return 0, err
 		}
 	}

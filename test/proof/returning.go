@@ -19,8 +19,8 @@ const (
 	returningSlack   = int64(256) << 20
 )
 
-// returning keeps a node down until its peers have truncated their logs. It must catch up from a snapshot with all live
-// bodies, and serve them after another node dies. Disk use must stay proportional to the live data.
+// returning keeps a node down until its peers have truncated their logs. The node must catch up from a snapshot with all live
+// messages, and serve them after another node dies. Disk use must stay proportional to the live data.
 func returning(ctx context.Context, r *run) error {
 	chunks := returningChunks
 	if r.short {

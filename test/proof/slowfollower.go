@@ -16,7 +16,7 @@ const (
 	slowCatchUp = 2 * time.Minute
 )
 
-// stops describes how a follower is suspended, and the throughput that must remain.
+// stops describes how long a follower is suspended, and the minimum throughput during that time.
 type stops struct {
 	long  time.Duration // duration of the first suspension
 	short time.Duration // duration of later suspensions, and of the baseline runs between them

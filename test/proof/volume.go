@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// messageGroups lets changing consumers work through a backlog of many keys, with ten messages for each key.
+// messageGroups has a changing set of consumers process a backlog with many group keys and ten messages per key.
 func messageGroups(ctx context.Context, r *run) error {
 	v := workload.Volume{Messages: r.size(100_000, 10_000, 100_000), Clients: 50, Duration: r.killTime()}
 	return runVolume(ctx, r, "groups", v, "grouped")
@@ -57,7 +57,7 @@ func runVolume(ctx context.Context, r *run, name string, v workload.Volume, queu
 		for len(rec.Overdue(final)) > 0 && rec.Now() < final.Since+drainLimit && ctx.Err() == nil {
 			time.Sleep(time.Second)
 		}
-		// The check of key owners needs the second acknowledgement of every message whose first one was lost.
+		// If an acknowledgement was lost, the key ownership check needs the redelivery to be acknowledged. Wait for that.
 		time.Sleep(2 * time.Second)
 		working.stop()
 		time.Sleep(time.Second) // until the broker has requeued any message that a client still held

@@ -15,7 +15,7 @@ import (
 // wrongField is an invalid input and the expected reaction.
 type wrongField struct {
 	name  string
-	bytes []byte   // sent after hello, or instead of it when bare
+	bytes []byte   // sent after the handshake, or instead of it if bare is set
 	bare  bool     // skip the handshake
 	want  []string // acceptable scopes and codes
 	text  string   // substring of the reply text
@@ -30,7 +30,7 @@ func methods(channel uint16, ms ...wire.Method) []byte {
 	return b
 }
 
-// login is a handshake that differs in one method.
+// login encodes a handshake from the given methods, so that a test case can make one of them invalid.
 func login(ms ...wire.Method) []byte {
 	return append([]byte(wire.ProtocolHeader), methods(0, ms...)...)
 }
@@ -47,7 +47,7 @@ func header(channel, class uint16, size uint64) []byte {
 	return wire.AppendFrame(nil, wire.FrameHeader, channel, append(p, 0, 0))
 }
 
-// content is a whole message on channel 1.
+// content encodes a complete message on channel 1.
 func content(m wire.Method, p wire.Properties, body string) []byte {
 	props, err := p.Append(nil)
 	if err != nil {
@@ -152,7 +152,7 @@ func wrongFields() []wrongField {
 	})
 }
 
-// tryWrongFields runs the table against a node.
+// tryWrongFields sends each input from wrongFields to a node and checks the reaction.
 func tryWrongFields(ctx context.Context, addr string) (tried int, err error) {
 	var errs []error
 	for _, w := range wrongFields() {
@@ -193,7 +193,7 @@ func (v verdict) is(want string) bool {
 	return want == v.scope || want == fmt.Sprintf("%s %d", v.scope, v.code)
 }
 
-// channels opens the channels from first to last. The limit applies to their count, not their numbers.
+// channels encodes channel.open for channels first to last. channel_max limits their count, not their numbers.
 func channels(first, last uint16) (all []byte) {
 	for n := first; n <= last; n++ {
 		all = append(all, methods(n, &wire.ChannelOpen{})...)

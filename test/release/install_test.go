@@ -33,7 +33,7 @@ func TestGoInstall(t *testing.T) {
 	installed(t, bin)
 }
 
-// installed checks that the programs in bin report the version everywhere and pass a message.
+// installed checks that the programs in bin report the right version everywhere and can deliver a message.
 func installed(t *testing.T, bin string) {
 	for _, args := range [][]string{{"warren", "version"}, {"warren", "--version"}, {"warrenctl", "version"}} {
 		if out := command(t, bin, "./"+args[0], args[1]); !strings.HasSuffix(out, version+"\n") {

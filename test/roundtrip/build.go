@@ -18,7 +18,7 @@ type Built struct {
 	*State
 	began    time.Time
 	client   *client
-	requeued map[string]bool                // a queue's name and a message ID, joined by a space
+	requeued map[string]bool                // keyed by "<queue name> <message ID>"
 	received map[string][]mqttclient.Packet // by client ID
 }
 

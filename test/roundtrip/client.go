@@ -25,7 +25,7 @@ type Broker struct {
 	VHost            string // must need no escaping in a URL
 	AMQP, MQTT, HTTP string // host:port
 	Dial             func(ctx context.Context, address string) (net.Conn, error)
-	// Quiet is how long message counts must stay the same to show that no message is moving between queues.
+	// Quiet is how long message counts must be stable before the test assumes that no message is moving between queues.
 	Quiet time.Duration
 }
 
@@ -92,8 +92,8 @@ func (c *client) request(method, path string, body object, result any) {
 	c.check(httpcall.JSON(c.t.Context(), api, method, "http://guest:guest@"+c.HTTP+"/api/"+path, encoded.String(), result))
 }
 
-// publish sends messages in order, and waits for their outcomes. A full queue may refuse some.
-// Due times count from began.
+// publish sends messages in order, and waits for their outcomes. A full queue may reject some. The due times of scheduled
+// messages are relative to the time "began".
 func (c *client) publish(began time.Time, messages ...message) {
 	var pending []*amqp.DeferredConfirmation
 	await := func() {

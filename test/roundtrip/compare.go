@@ -13,7 +13,7 @@ import (
 // Aspect is a kind of observation.
 type Aspect string
 
-// The aspects. Each is followed by a name in a Subject.
+// The aspects. A Subject pairs one of them with an object name.
 const (
 	Messages  Aspect = "messages of queue"
 	Scheduled Aspect = "scheduled messages of queue"
@@ -99,7 +99,7 @@ func (d Difference) String() string {
 	return fmt.Sprintf("%s %s: %s: got %q, want %q", d.Aspect, d.Name, strings.TrimSpace(d.ID+" "+d.Field), d.Got, d.Want)
 }
 
-// Compare returns all differences. One does not hide another, so a caller can accept some of them.
+// Compare returns all differences. No difference masks another, so a caller can safely ignore the expected ones.
 func Compare(got, want Observation) (differences []Difference) {
 	for subject := range union(got, want) {
 		note := func(id, field, got, want string) {

@@ -10,7 +10,7 @@ import (
 
 const delayedExchange = "delayed"
 
-// exchange routes to its own queues, which have no limits, so they show exactly where a message went.
+// exchange is an exchange with dedicated queues. The queues have no limits, so they show exactly how it routes.
 type exchange struct {
 	name, kind      string
 	arguments       amqp.Table
@@ -33,7 +33,7 @@ func (g *generator) addExchanges() {
 	}
 }
 
-// newExchange returns an exchange whose queues are not in the order of their names.
+// newExchange returns an exchange whose queues are deliberately not sorted by name.
 func (g *generator) newExchange(name, kind string, queues int) exchange {
 	e := exchange{name: name, kind: kind}
 	for _, i := range g.Perm(queues) {
@@ -83,7 +83,7 @@ func (g *generator) hashExchange() exchange {
 	return e
 }
 
-// internalExchange is an ordinary exchange, or the one that a federation link declares on its upstream.
+// internalExchange returns an internal exchange: either a plain one, or the kind that federation declares upstream.
 func (g *generator) internalExchange() exchange {
 	e := g.newExchange("internal", pick(g, "topic", "direct", "x-federation-upstream"), 1)
 	e.source, e.bindings = "amq.fanout", []binding{{queue: e.queues[0], key: pick(g, "a.b", "a.*", "#")}}

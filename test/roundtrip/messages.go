@@ -11,13 +11,13 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// Most scheduled messages are due in this interval after the start of Build, which is after Build has returned.
+// Most scheduled messages are due in this interval, measured from the start of Build. Build has returned by then.
 const (
 	firstDue = 6 * time.Second
 	lastDue  = firstDue + 200*time.Millisecond
 )
 
-// defaultPriority is omitted by the AMQP 1.0 client, as 0 is by the AMQP 0-9-1 client.
+// defaultPriority is the priority that the AMQP 1.0 client omits on the wire. The AMQP 0-9-1 client omits 0.
 const defaultPriority = 4
 
 type message struct {
@@ -25,10 +25,10 @@ type message struct {
 	number        int
 	exchange, key string
 	over10        bool          // it is published over AMQP 1.0
-	due           time.Duration // after the start of Build; 0 if it is not scheduled
+	due           time.Duration // due time relative to the start of Build; 0 if not scheduled
 }
 
-// typedValues returns values that JSON cannot represent, and those that they could be confused with.
+// typedValues returns values that JSON cannot represent, along with similar values of other types.
 func typedValues() []any {
 	return []any{nil, "undefined", "", true, "true", int16(2), int64(2), "2", 2.0, float32(0.1), 2.5, int64(1<<53 + 1),
 		amqp.Decimal{Scale: 1, Value: 25}, time.Unix(1_700_000_000, 0), int64(1_700_000_000), []byte{0xff, 0}, "größe",

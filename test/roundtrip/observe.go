@@ -23,8 +23,8 @@ type observer struct {
 	seen  Observation
 }
 
-// Observe consumes all messages from the broker of Build or from a copy of it, and then publishes the probes.
-// It waits for the scheduled messages that are due soon. A broker can be observed only once.
+// Observe consumes all messages from the original broker or a copy, and then publishes the probe messages. It waits for the
+// scheduled messages that are due soon. A broker can be observed only once.
 func (b *Built) Observe(t testing.TB, broker Broker) Observation {
 	o := observer{&client{Broker: broker, t: t}, b, Observation{}}
 	defer o.close()
@@ -66,7 +66,7 @@ func (o observer) awaitReleases() {
 		var scheduled struct{ Messages []object }
 		o.request("GET", "queues/"+o.VHost+"/"+q.Name+"/scheduled", nil, &scheduled)
 		for _, m := range scheduled.Messages {
-			delete(m, "number") // only a stream keeps the numbers of its messages
+			delete(m, "number") // only streams keep their sequence numbers
 			o.seen.add(Subject{Scheduled, q.Name}, newRecord(fmt.Sprint(m["message_id"]), m))
 		}
 	}
@@ -100,7 +100,7 @@ func (o observer) readBacklog(q queue) {
 	slices.SortStableFunc(late, func(a, b Record) int { return cmp.Compare(a.ID, b.ID) })
 }
 
-// drainWithPending calls drain until the queue has also received the dead letters that it refused while it was full.
+// drainWithPending calls drain repeatedly, until the dead letters that q rejected while full have arrived too.
 func (o observer) drainWithPending(q queue, drain func()) {
 	hasPending := func(source queue) bool {
 		var state struct{ Ledger history.Counts }

@@ -37,7 +37,7 @@ func RabbitMQPlugins() []string {
 // instantTTL replaces the short TTLs of the seam workload, so that no message expires while a broker is copied.
 const instantTTL = time.Millisecond
 
-// State is the random contents of one virtual host. It does not change after it is drawn.
+// State is the randomly generated contents of one virtual host. It is immutable once generated.
 type State struct {
 	features  Features
 	queues    []queue
@@ -54,18 +54,18 @@ type queue struct {
 	unacked                   bool // a consumer holds its first message
 }
 
-// generator draws the parts of a state.
+// generator generates the random parts of a State.
 type generator struct {
 	*rand.Rand
 	*State
-	messages int // drawn so far
+	messages int // number of messages generated so far
 }
 
 func pick[T any](g *generator, from ...T) T { return from[g.IntN(len(from))] }
 
 func (g *generator) oneIn(n int) bool { return g.IntN(n) == 0 }
 
-// Draw returns the state of a seed: a topology of the seam workload, more exchanges, and messages.
+// Draw generates a State from a seed: a topology of the seam workload, additional exchanges, and messages.
 func Draw(seed uint64, features Features) *State {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 4)), State: &State{features: features}}
 	for _, q := range workload.DrawSeamQueues(g.Rand) {
@@ -97,7 +97,7 @@ func (g *generator) addQueue(drawn workload.SeamQueue) {
 	if q.MirrorOf == "" && !q.Stream && !q.expiresAtOnce() {
 		q.acked, q.rejected = g.IntN(2), g.IntN(3)
 		if g.features == AllFeatures {
-			// Disconnect raises the delivery count in the original only. A classic queue hides that count from AMQP 0-9-1.
+			// Disconnect raises the delivery count only on the original broker. Classic queues hide that count in AMQP 0-9-1.
 			q.requeues, q.unacked = g.IntN(3), q.Kind == "classic" && !q.readOver10 && q.MaxLength == 0 && g.oneIn(2)
 		}
 	}
@@ -134,7 +134,7 @@ func (g *generator) drawBacklog(q *queue) {
 		}
 		if g.features == AllFeatures && g.oneIn(3) {
 			m.due = 24 * time.Hour
-			if q.MaxLength == 0 && !q.expiresAtOnce() { // so that a release causes no dead letter
+			if q.MaxLength == 0 && !q.expiresAtOnce() { // a message that becomes due must not cause dead-lettering
 				m.due = pick(g, m.due, firstDue, firstDue+100*time.Millisecond, lastDue, lastDue)
 			}
 		}
@@ -142,7 +142,7 @@ func (g *generator) drawBacklog(q *queue) {
 	}
 }
 
-// drawProbes draws enough probes to exceed the length limit, and some that repeat the IDs of the backlog.
+// drawProbes generates enough probe messages to exceed the length limit, plus some that reuse IDs from the backlog.
 func (g *generator) drawProbes(q *queue) {
 	add := func(id string) {
 		m := g.probe("amq.topic", q.Name)

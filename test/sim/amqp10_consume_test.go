@@ -55,7 +55,7 @@ func TestAMQP10DrainOutlivesTheLeader(t *testing.T) {
 		}
 		k.ExpectDrained(3, 5)
 
-		// The leader gets the drain, but what it sends does not arrive.
+		// The leader receives the drain request, but its responses do not arrive.
 		c.Cut(1, 0)
 		k.Drain(0, 3, 10)
 		time.Sleep(100 * time.Millisecond)

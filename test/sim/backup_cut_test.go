@@ -22,7 +22,7 @@ type circulation struct {
 	workers sync.WaitGroup
 }
 
-// repeat runs a client until the circulation ends. A step that fails is an error of the test, unless faults are expected.
+// repeat runs a client until the circulation ends. A failed step fails the test, unless faults are expected.
 func (r *circulation) repeat(mode wire.Method, faults bool, step func(*Script) error) {
 	r.workers.Go(func() {
 		for r.ctx.Err() == nil {
@@ -40,7 +40,7 @@ func (r *circulation) repeat(mode wire.Method, faults bool, step func(*Script) e
 	})
 }
 
-// forwardOne gets a message, if there is one, publishes it, calls between, and acknowledges it.
+// forwardOne gets a message, if there is one, and republishes it. It runs the callback before acknowledging.
 func forwardOne(s *Script, from, to string, between func(body string)) error {
 	reply, err := s.Call(&wire.BasicGet{Queue: from})
 	got, ok := reply.(*wire.BasicGetOk)
@@ -56,9 +56,9 @@ func forwardOne(s *Script, from, to string, between func(body string)) error {
 	return s.Send(&wire.BasicAck{DeliveryTag: got.DeliveryTag})
 }
 
-// circulate starts three rings of three queues, each with the messages <ring>-0 to <ring>-2. In the ring "tx",
-// transactions move them, and append to the queues "debit" and "credit". In "ack", clients acknowledge after the
-// confirm. In "dead", rejections dead-letter them.
+// circulate starts three rings of three queues. Each ring circulates the messages <ring>-0 to <ring>-2. Ring "tx" moves them
+// in transactions, which also append to the queues "debit" and "credit". In ring "ack", clients republish and acknowledge
+// after the confirm. Ring "dead" moves them by rejecting and dead-lettering.
 func circulate(t *testing.T, c *Cluster, faults bool) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	r := &circulation{t: t, c: c, ctx: ctx}

@@ -23,7 +23,7 @@ import (
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
 
-// interruptedResponse calls a function before its first write, which follows the capture.
+// interruptedResponse runs a callback before its first write. By then the backup has captured the queues' state.
 type interruptedResponse struct {
 	*httptest.ResponseRecorder
 	interrupt func()
@@ -127,10 +127,10 @@ func TestABackupHoldsEveryKindOfMessageAndChangesNothing(t *testing.T) {
 			"retained state": "on", "session device": "guest", "queue mqtt-subscription-deviceqos1": "next 1:",
 		}
 		for i, m := range append(slices.Clone(c.Machines), nil) {
-			if m == nil { // the spare node joins last, because a backup waits for the first election of the groups that the node adds
+			if m == nil { // the spare joins last: it adds groups, and a backup waits for their first election
 				m = spareWithoutReplicas(c)
 			}
-			s.PublishTo("events", fmt.Sprint(i)) // only its leader knows that it is committed
+			s.PublishTo("events", fmt.Sprint(i)) // only the leader knows that this message is committed
 			s.AwaitConfirms(time.Second)
 			want["stream events"] = fmt.Sprintf("next %d: %s", i+2, strings.Join(numbers(0, i), " "))
 			began := time.Now()

@@ -59,8 +59,8 @@ func drawEpisodes(rng *rand.Rand, machines int, kind string) (episodes []episode
 	return episodes, nil
 }
 
-// exclusiveKinds are never combined with other faults. Losing a disk uses up the tolerance of three
-// replicas, and a rolling restart waits for a healthy cluster between its steps.
+// exclusiveKinds lists faults that are never combined with others. After a disk loss, three replicas tolerate no further
+// failure. A rolling restart waits for a healthy cluster between its steps.
 var exclusiveKinds = []string{"wipe", "rolling"}
 
 // victims returns the nodes, numbered from 1, that may lose their transient queues in an episode.
@@ -84,12 +84,12 @@ type campaign struct {
 	clients *workload.Clients
 	raw     *rawClients    // nil unless startRawClients was called
 	running sync.WaitGroup // the clients
-	// replayLogs compares the first machine's logs with the history of the raw clients. The logs must be complete.
+	// replayLogs, if set, checks the first machine's Raft logs against the raw clients' history. It needs complete logs.
 	replayLogs bool
 }
 
-// Campaign runs the episodes of a seed under the named workloads of test/chaos.
-// It is called in a bubble. If kind is not empty, every episode begins with that kind of fault.
+// Campaign runs the fault episodes generated from seed under the named workloads of test/chaos. It must be called in a
+// synctest bubble. If kind is not empty, every episode begins with that kind of fault.
 func Campaign(tb testing.TB, seed uint64, kind string, workloads []string, trace bool) {
 	c := NewCluster(tb, seed, 3)
 	c.protocols = workloads
@@ -202,7 +202,7 @@ func (k *campaign) history() []history.Event {
 	return events
 }
 
-// save keeps the evidence of a failed campaign, because its seed may not fail again.
+// save writes a failed campaign's diagnostics to disk, because rerunning the seed may not reproduce the failure.
 func (k *campaign) save() (dir string, err error) {
 	if dir, err = os.MkdirTemp("", "warren-sim-"); err != nil {
 		return "", err

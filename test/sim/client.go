@@ -131,7 +131,7 @@ func (cl *Client) publish(to *wire.BasicPublish, p wire.Properties, body string)
 	return cl.write(wire.AppendContent(b, channelNo, frameMax, wire.ClassBasic, properties, []byte(body)))
 }
 
-// Send sends a method that has no answer.
+// Send sends a method without waiting for a response.
 func (cl *Client) Send(m wire.Method) error {
 	return cl.write(wire.AppendMethodFrame(nil, channelNo, m))
 }
@@ -156,7 +156,7 @@ func (cl *Client) fail(err error) {
 	})
 }
 
-// Abort breaks the connection, as a client that dies does.
+// Abort drops the connection to simulate a client crash.
 func (cl *Client) Abort() { cl.fail(errors.New("aborted")) }
 
 // beat sends heartbeats.
@@ -261,7 +261,7 @@ func (cl *Client) answer(m wire.Method) error {
 	}
 }
 
-// codeOf is the reply code of an exception, 0 for any other error.
+// codeOf returns the reply code of an AMQP exception, or 0 for any other error.
 func codeOf(err error) uint16 {
 	if e, ok := errors.AsType[*amqpclient.Error](err); ok {
 		return e.Code

@@ -35,7 +35,7 @@ const (
 	transientBytes = 1 << 20
 )
 
-// Cluster is a few machines and the networks between them.
+// Cluster is a set of simulated machines and the networks between them.
 type Cluster struct {
 	Machines []*Machine // the initial members, which clients connect to
 	spares   []*Machine // machines that were added later
@@ -62,7 +62,7 @@ type Cluster struct {
 
 	mu       sync.Mutex
 	cuts     map[[2]int]int // number of active cuts, by source and destination
-	silenced map[[2]int]int // like cuts, for gossip, which some faults cut separately
+	silenced map[[2]int]int // like cuts, but for gossip traffic, which some faults cut separately
 	failures []string
 
 	delays rpcDelays
@@ -227,7 +227,7 @@ func (c *Cluster) Await(within time.Duration, what string, holds func() bool) bo
 	return true
 }
 
-// AwaitReady waits until every node serves.
+// AwaitReady waits until every node is ready for clients.
 func (c *Cluster) AwaitReady(within time.Duration) bool {
 	return c.Await(within, "all nodes serve", func() bool {
 		for _, m := range c.Machines {

@@ -125,7 +125,7 @@ func TestOnlyFirstArrivalsAreDeduplicated(t *testing.T) {
 			if got := k.Deliveries(3, time.Second); got != "direct delayed" {
 				t.Errorf("queue %s delivered %q", name, got)
 			}
-			// Both come back through x, and the second one also waits in the delayed exchange again.
+			// Both messages are dead-lettered back through exchange "x". The second is also delayed again.
 			if err := k.Send(&wire.BasicNack{DeliveryTag: 2, Multiple: true}); err != nil {
 				t.Fatal(err)
 			}

@@ -33,7 +33,7 @@ func TestEveryRequeueCountsUnderRabbitMQ42Semantics(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		// hold returns a client that has each queue's message, with delivery tags 1 and 2.
+		// hold returns a client with one unacknowledged message from each queue, with delivery tags 1 and 2.
 		hold := func(m *Machine, get bool) *Script {
 			time.Sleep(2 * time.Second)
 			s := c.Connect("consumer", m)
@@ -74,7 +74,7 @@ func TestEveryRequeueCountsUnderRabbitMQ42Semantics(t *testing.T) {
 			s.Must(&wire.BasicConsume{Queue: name, ConsumerTag: "c", NoAck: true})
 			got := s.Deliveries(1, 3*time.Second)
 			if name == "old.dead" {
-				got = strings.TrimSuffix(got, "*") // a new leader may flag first deliveries
+				got = strings.TrimSuffix(got, "*") // a new leader may mark first deliveries as redelivered
 			}
 			if got != want {
 				t.Errorf("queue %s has %q, want %q", name, got, want)

@@ -56,7 +56,7 @@ func electionsSoFar(c *Cluster) int {
 	return strings.Count(c.log.String(), "INFO  became queue group leader term=")
 }
 
-// Each node takes its turn, so the stalled node leads the meta group in at least one of them.
+// The test stalls each node in turn, so at least one round stalls the meta group's leader.
 func TestLeadershipMovesOffAStalledDisk(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		publishers := publishersOnAllNodes(c)
@@ -89,7 +89,7 @@ func TestLeadershipMovesOffAStalledDisk(t *testing.T) {
 	})
 }
 
-// Raft's queue of proposals holds 64. Beyond that, a proposal blocks the session that makes it.
+// Raft queues up to 64 proposals. Any further proposal blocks the session that submits it.
 func TestSessionsBlockedBehindAStalledLeaderMoveOn(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 0)
@@ -160,7 +160,7 @@ func TestASlowDiskCausesNoElections(t *testing.T) {
 	})
 }
 
-// The stalled leader cannot be replaced, so it still leads, with Raft blocked, when the node is told to stop.
+// The stalled leader cannot be replaced, so at shutdown it is still the leader and its Raft instance is blocked.
 func TestANodeStopsWhileItsDiskIsStalled(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 0)
@@ -171,7 +171,7 @@ func TestANodeStopsWhileItsDiskIsStalled(t *testing.T) {
 		p.PublishTo("q", "m")
 		time.Sleep(100 * time.Millisecond)
 		began := time.Now()
-		defer time.AfterFunc(30*time.Second, c.Machines[0].Kill).Stop() // ends a node that would wait forever
+		defer time.AfterFunc(30*time.Second, c.Machines[0].Kill).Stop() // kill the node if its shutdown hangs
 		c.Machines[0].Stop()
 		if took := time.Since(began); took > 11*time.Second {
 			t.Errorf("stopping took %v with a stop timeout of 10s", took)

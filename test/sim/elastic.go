@@ -15,8 +15,8 @@ import (
 // elasticTime is how long the cluster may take to converge after a membership change or a lost disk.
 const elasticTime = 2 * time.Minute
 
-// Elastic adds, wipes, restarts and removes nodes under load, with faults drawn from the seed. It is called in a
-// bubble.
+// Elastic adds, wipes, restarts and removes nodes under load, with faults generated from the seed. It must be called in a
+// synctest bubble.
 func Elastic(tb testing.TB, seed uint64, trace bool) {
 	rng := rand.New(rand.NewPCG(seed, 2))
 	c := NewCluster(tb, seed, 3)
@@ -51,7 +51,7 @@ func (c *Cluster) changeMembership(rng *rand.Rand) {
 	}
 }
 
-// maybeInject usually injects one random fault.
+// maybeInject injects one random fault most of the time, and otherwise does nothing.
 func (c *Cluster) maybeInject(rng *rand.Rand) {
 	time.Sleep(upTo(rng, 3*time.Second))
 	kinds := []string{"kill", "powercut", "restart", "isolate", "slowdisk", ""}

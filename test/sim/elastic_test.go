@@ -11,7 +11,7 @@ import (
 
 var elastics = flag.Int("elastics", 1, "how many schedules of nodes that come and go to run")
 
-// Nodes join, lose their disks, are restarted, drained and forgotten under load.
+// Under load, nodes join, lose their disks, restart, and are drained and removed from the cluster.
 func TestNodesComeAndGo(t *testing.T) {
 	runSeeds(t, *elastics, Elastic)
 }

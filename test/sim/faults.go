@@ -66,8 +66,8 @@ var kinds = []faultKind{
 	{"overtake", 6, 2 * time.Second},
 }
 
-// longFault is added to the duration of the long kinds. It exceeds the timeouts after which the
-// cluster gives up on a node's consumers and transient queues.
+// longFault is added to the duration of long-lasting fault kinds. It exceeds the timeouts after which the cluster drops an
+// unreachable node's consumers and transient queues.
 const longFault = 12 * time.Second
 
 // Draw returns random faults that begin within the given period. They may overlap.
@@ -121,7 +121,7 @@ func (c *Cluster) Inject(f Fault) {
 	m := c.Machines[f.On]
 	defer c.faults.begin()()
 	f.Kind = strings.TrimPrefix(f.Kind, "long")
-	switch f.Kind { // these faults can make a leader give up on a consumer's node
+	switch f.Kind { // these faults can make a leader treat a consumer's node as dead
 	case "isolate", "mute", "deaf", "bridge", "slowlinks", "hang", "eio",
 		"pause", "reject", "rejectout", "rejectin", "rejectbridge", "freeze", "slowbeats", "slowappends", "slowcalls", "overtake":
 		defer c.unreachable.begin(c.affected(f)...)()
@@ -236,15 +236,15 @@ func (c *Cluster) oneWay(f Fault) {
 	}
 }
 
-// scheduleStallTimeout is short, so that a hanging disk ends its process within a schedule. It is
-// longer than any freeze, which the process must survive.
+// scheduleStallTimeout is short enough that a node with a hung disk exits before the fault schedule ends. It is longer than
+// any temporary disk freeze, because the node must survive those.
 const scheduleStallTimeout = 10 * time.Second
 
 // diskExitTime is how long a process may take to exit after its disk hangs or fails.
 const diskExitTime = scheduleStallTimeout + 5*time.Second
 
-// failDisk makes a disk hang or fail, and requires the process to exit. Overlapping faults excuse it, because an isolated
-// node may have nothing to write.
+// failDisk makes a disk hang or fail, and requires the process to exit. The exit is not required if another fault overlaps,
+// because an isolated node may have nothing to write.
 func (c *Cluster) failDisk(m *Machine, f Fault) {
 	began := time.Now()
 	ended := m.BreakDisk(f.Kind == "hang")

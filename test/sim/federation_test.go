@@ -41,7 +41,7 @@ func (c *Cluster) federateFrom(upstream *Cluster, password, moreKeys string) {
 
 type federationLink struct{ ID, Node, Status, Error, URI string }
 
-// awaitFederation waits until a node lists links, all with a status and an error that contains reason.
+// awaitFederation waits until every federation link that m lists has the given status and an error containing reason.
 func (c *Cluster) awaitFederation(m *Machine, status, reason string) (links []federationLink) {
 	c.tb.Helper()
 	var text json.RawMessage

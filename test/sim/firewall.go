@@ -2,7 +2,7 @@ package sim
 
 import "time"
 
-// link is one direction between two machines, by their numbers.
+// link is a one-way network path between two machines, identified by index.
 type link struct{ from, to int }
 
 func (c *Cluster) linksFrom(i int) (links []link) {
@@ -34,8 +34,8 @@ func (c *Cluster) dropGossip(links []link) (restore func()) {
 	return func() { count(-1) }
 }
 
-// reject resets and refuses connections between running nodes, which looks like a dead process.
-// The kind "proxy" is a proxy restarting in front of one peer port, so gossip still passes.
+// reject resets and refuses connections between running nodes, so a live node looks like a dead process. The fault kind
+// "proxy" simulates a proxy restart in front of one peer port, and so does not affect gossip.
 func (c *Cluster) reject(f Fault) {
 	m := c.Machines[f.On]
 	var links []link

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// The delivery limit is 0, so one requeue that counted would drop the message.
+// The delivery limit is 0, so the message would be dropped if even one requeue counted toward it.
 func TestRequeuesByTheBrokerNeverReachTheDeliveryLimit(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		call := func(method, path, body string) {
@@ -37,7 +37,7 @@ func TestRequeuesByTheBrokerNeverReachTheDeliveryLimit(t *testing.T) {
 				t.Fatalf("after %s, the consumer has %q, want a redelivery from each queue", after, got)
 			}
 			for name := range queues {
-				s.Must(&wire.BasicCancel{ConsumerTag: name}) // a Script fails if the broker cancels it
+				s.Must(&wire.BasicCancel{ConsumerTag: name}) // a Script fails if the broker cancels its consumer
 			}
 		}
 		for name := range queues {

@@ -45,7 +45,7 @@ func TestAMQP10FiltersAndDrains(t *testing.T) {
 	})
 }
 
-// applyFilters10 browses a queue with each type of filter, and then consumes with it. Every filter selects other messages.
+// applyFilters10 browses and then consumes a queue with each type of filter. Each filter selects different messages.
 func applyFilters10(t *testing.T, j *amqp10test.JMS, queue string) {
 	for _, test := range []struct {
 		filter wire10.Entry
@@ -86,7 +86,7 @@ func drainWithSelector10(t *testing.T, c *Cluster) {
 		k, _ := receiver10(t, c, 2, source, wire10.SenderSettled)
 		consumers = append(consumers, k)
 	}
-	// The subscription stores unselected messages only if they come from another protocol.
+	// Messages that do not match the selector are stored in the subscription only if published over another protocol.
 	old := c.Publisher("publisher", c.Machines[0])
 	for _, to := range []*wire.BasicPublish{{RoutingKey: "many"}, {Exchange: "amq.topic", RoutingKey: "news"}} {
 		publishNumberedTo(old, to, 1, 320)

@@ -83,7 +83,7 @@ func TestJMSClientOutlivesANode(t *testing.T) {
 		time.Sleep(11 * time.Second)
 		p.Take(2, nil, "reminder")
 
-		// A full queue aborts the commit, so the acknowledgement in it has no effect.
+		// A full queue aborts the transaction, so the transaction's acknowledgement has no effect.
 		c.Connect("setup", c.Machines[1]).Must(&wire.QueueDeclare{
 			Queue: "full", Durable: true, Arguments: wire.Table{"x-max-length": int32(1), "x-overflow": "reject-publish"},
 		})

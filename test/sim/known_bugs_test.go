@@ -14,10 +14,10 @@ import (
 
 var withKnownBugs = flag.Bool("known-bugs", false, "run seam campaigns on builds that have a fix switched off")
 
-// patch replaces every occurrence of a text in a file, which is named from the repository root.
+// patch replaces every occurrence of old with new in a file. The path is relative to the repository root.
 type patch struct{ file, old, new string }
 
-// knownBugs are message losses that were fixed. The patches switch a fix off.
+// knownBugs lists fixed message-loss bugs, each with patches that reintroduce it.
 var knownBugs = []struct {
 	name, fault string
 	violation   string // a regular expression

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/workerstate"
 )
 
-// awaitLinks waits until a node's list has exactly these numbers of links, by "node state".
+// awaitLinks waits until a node lists exactly the expected number of links for each "<node> <state>" key.
 func awaitLinks(t *testing.T, through *Machine, within time.Duration, want map[string]int) {
 	t.Helper()
 	var links []struct{ Node, State, Reason string }
@@ -49,7 +49,7 @@ func TestShovelsMoveWithFailuresAndMaintenance(t *testing.T) {
 		c.change(first, "DELETE", "/api/warren/nodes/"+second.Name+"/maintenance", "")
 
 		heal := c.Isolate(2)
-		// The node's lease lasts up to 1 s. It fences its shovel FenceAfter later, and the shovel then has 2 s to stop.
+		// The lease expires within 1 s. FenceAfter later, the node fences its shovel, which then has 2 s to stop.
 		time.Sleep(time.Second + workerstate.FenceAfter + 2*time.Second)
 		awaitLinks(t, third, 0, map[string]int{first.Name + " starting": 2, third.Name + " starting": 1})
 		var links []struct{ Node, State string }

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-// groupOf is the group of a queue, as a machine's node sees it.
+// groupOf returns the queue's group, as reported by the node on m.
 func groupOf(m *Machine, queue string) (found control.Group) {
 	s := m.Node().Status()
 	for _, q := range s.Queues {
@@ -38,7 +38,7 @@ func TestAQueueIsUsableAfterLosingItsOnlyReplica(t *testing.T) {
 		p.AwaitConfirms(5 * time.Second)
 		k.Deliveries(3, 5*time.Second)
 		c.Machines[2].Kill()
-		p.PublishTo("single", "10") // the group returns before this publish times out
+		p.PublishTo("single", "10") // the group recovers before this publish times out
 		time.Sleep(15 * time.Second)
 		c.Machines[2].Wipe()
 		c.Machines[2].Start()
@@ -59,8 +59,8 @@ func TestAQueueIsUsableAfterLosingItsOnlyReplica(t *testing.T) {
 	})
 }
 
-// A queue loses its majority, but the cluster does not. An operator forces recovery from the surviving replica. The
-// lost nodes then return and resynchronize from it.
+// A queue loses its majority, but the cluster does not. An operator forces recovery from the surviving replica. The lost
+// nodes then return and resynchronize from that replica.
 func TestForcedRecoveryUsesTheSurvivingReplica(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		joined := []*Machine{c.Spare(), c.Spare()}

@@ -56,7 +56,7 @@ type process struct {
 	cancel       context.CancelFunc
 	dead         atomic.Bool // disconnected from the network
 	detached     atomic.Bool // disconnected from the disk; set under the disk's lock
-	exitExpected atomic.Bool // an exit is expected
+	exitExpected atomic.Bool
 	ready        chan struct{}
 	ended        chan struct{} // node.Run has returned
 	err          error         // the result of node.Run
@@ -130,8 +130,8 @@ func (m *Machine) Stop() {
 	}
 }
 
-// end disconnects a process from the network and the disk. Its goroutines wind down on a private copy of the disk. The
-// network goes first, so that no peer learns of a write that the disk lacks.
+// end disconnects a process from the network and the disk. Its goroutines finish on a private copy of the disk. The network
+// is disconnected first, so that no peer learns of a write that never reached the disk.
 func (m *Machine) end(p *process, powerLoss bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -221,7 +221,7 @@ func (m *Machine) flip(rng *rand.Rand) {
 	}
 }
 
-// corruptMeta makes the next process find the meta group's log and hard state corrupt.
+// corruptMeta makes the meta group's log and hard state appear corrupt at the node's next start.
 func (m *Machine) corruptMeta() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// publishKeyed publishes messages whose header key is the first letter of their body, and waits for their confirms.
+// publishKeyed publishes messages with the "key" header set to the body's first letter, and waits for the confirms.
 func publishKeyed(c *Cluster, m *Machine, queue, bodies string) {
 	c.tb.Helper()
 	s := c.Publisher("publisher", m)
@@ -76,7 +76,7 @@ func TestMessageGroupsSurviveFailoverAndRestart(t *testing.T) {
 	})
 }
 
-// The edge batches acknowledgements for 20 ms. That must not limit the rate of one key.
+// The edge batches acknowledgements for 20 ms. The batching must not limit the throughput of a single group key.
 func TestAckBatchingDoesNotThrottleAMessageGroup(t *testing.T) {
 	const messages = 60
 	directed(t, func(t *testing.T, c *Cluster) {

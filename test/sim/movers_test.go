@@ -57,7 +57,7 @@ func TestAFederatedMessageIsNotDeduplicated(t *testing.T) {
 			t.Errorf("delivered %q, want one message from each cluster", got)
 		}
 
-		// A link keeps no offset, so it must not read a stream.
+		// A federation link stores no offset, so it must not consume from a stream.
 		there.Must(&wire.QueueDelete{Queue: "q"}, &wire.QueueDeclare{Queue: "q", Durable: true, Arguments: wire.Table{"x-queue-type": "stream"}})
 		c.awaitFederation(c.Machines[0], "error", "rabbit_stream_queue")
 	})

@@ -14,12 +14,12 @@ import (
 
 func withMQTT(c *Cluster) { c.protocols = []string{workload.MQTT} }
 
-// mqttDevice is an MQTT client with a persistent session, which keeps its QoS 2 state and moves on to the next node
-// when its connection fails or falls silent.
+// mqttDevice is an MQTT client with a persistent session. If its connection fails or goes silent, it keeps its QoS 2 state
+// and reconnects to the next node.
 type mqttDevice struct {
 	c  *Cluster
 	id string
-	// step is called before the device handles a packet. If it returns true, the packet is lost with its connection.
+	// step is called before the device handles a packet. Returning true drops both the packet and the connection.
 	step func(at *Machine, p mc.Packet) (lost bool)
 
 	mu       sync.Mutex
@@ -28,7 +28,7 @@ type mqttDevice struct {
 	sessions int
 	outbound []*mqttExchange // in the order of publishing
 	lastID   uint16
-	inbound  map[uint16]bool // received and not released
+	inbound  map[uint16]bool // packet IDs of received messages that await PUBREL
 	received []string
 }
 
@@ -37,7 +37,7 @@ type mqttExchange struct {
 	released bool
 }
 
-// mqttSilence is how long a device waits for a packet before it pings, and then before it gives up.
+// mqttSilence is both the idle time before a device sends a ping, and the timeout for the response.
 const mqttSilence = 4 * time.Second
 
 // startDevice connects a device, and returns when it has subscribed to filter, if that is not empty.
@@ -121,7 +121,7 @@ func (d *mqttDevice) connection(ctx context.Context, filter string, ready chan s
 	}
 }
 
-// send ignores write errors, as handle does: the next read fails too.
+// send ignores write errors, like the handle method, because the next read will fail too.
 func (d *mqttDevice) send(e *mqttExchange, again bool) {
 	switch e.publish.Dup = again; {
 	case d.client == nil:
@@ -167,7 +167,7 @@ func (d *mqttDevice) publish(topic string, n int) {
 	})
 }
 
-// state returns the payloads that the device has received, and whether all its exchanges are complete.
+// state returns the payloads that the device has received, and whether all its QoS flows are complete.
 func (d *mqttDevice) state() (received []string, idle bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

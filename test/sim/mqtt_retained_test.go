@@ -8,7 +8,7 @@ import (
 	mc "github.com/warrenmq/warren/test/mqttclient"
 )
 
-// An isolated node holds a retained message while its publisher resumes the session elsewhere and replaces it.
+// A retained publish is stuck on an isolated node while the client reconnects elsewhere and publishes a newer one.
 func TestReplacedMQTTConnectionCannotOverwriteARetainedMessage(t *testing.T) {
 	retained := func(id uint16, payload string) *packet.Publish {
 		p := mc.Publish(id, "state", payload, 1)

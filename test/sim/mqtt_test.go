@@ -156,7 +156,7 @@ func connectMQTT(t *testing.T, c *Cluster, at int, p packet.Connect, connack str
 	return s
 }
 
-// exchange sends a packet, unless it is nil, and expects the given ones.
+// exchange sends p, if it is not nil, and then expects to receive the packets described by want.
 func (s mqttScript) exchange(p mc.Encodable, want ...string) {
 	s.t.Helper()
 	if p != nil {
@@ -208,7 +208,7 @@ func TestMQTTAcrossNodes(t *testing.T) {
 		exitExpected := connectMQTT(t, c, leader, mc.Clean(""), "CONNACK")
 		exitExpected.exchange(mc.Subscribe("a", 0), "SUBACK #1 0x00")
 		c.Machines[leader].Crash()
-		publisher.exchange(mc.Publish(2, "a", "3", 1), "PUBACK #2") // although a subscriber is gone with its node
+		publisher.exchange(mc.Publish(2, "a", "3", 1), "PUBACK #2") // succeeds even though a subscriber's node is down
 		third.exchange(nil, "PUBLISH #4 a=3 q1")
 		c.Machines[leader].Start()
 		c.AwaitReady(time.Minute)

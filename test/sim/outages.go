@@ -32,7 +32,7 @@ func (o *outages) begin(machines ...*Machine) (end func()) {
 	}
 }
 
-// count returns how many outages of m began before one time and lasted beyond another. A nil m matches every outage.
+// count returns how many outages of m began before beganBefore and lasted past lastedBeyond. A nil m matches all.
 func (o *outages) count(m *Machine, beganBefore, lastedBeyond time.Time) (n int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// change sends a request that has no response body to a node's HTTP API.
+// change sends a request to a node's HTTP API and expects no response body.
 func (c *Cluster) change(m *Machine, method, path, body string) {
 	c.tb.Helper()
 	rec := m.request(method, path, body)

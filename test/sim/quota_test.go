@@ -16,7 +16,7 @@ func (c *Cluster) flood(m *Machine, queue, body string, n int) *Script {
 	go func() {
 		for range n {
 			if s.Publish("", queue, body) != nil {
-				return // the test has closed the connection, or finds too few confirms
+				return // either the test closed the connection, or it will notice the missing confirms
 			}
 		}
 	}()
@@ -126,7 +126,7 @@ func TestAStorageQuotaSurvivesFailoverAndRestart(t *testing.T) {
 	}
 }
 
-// A message counts wherever the broker keeps it, and dead-lettering goes on while the quota is full.
+// A message counts toward the quota wherever it is stored, and dead-lettering continues while the quota is full.
 func TestStoredBytesIncludeEveryQueueType(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		const quota = "max-stored-bytes"
@@ -164,8 +164,8 @@ func TestStoredBytesIncludeEveryQueueType(t *testing.T) {
 	})
 }
 
-// An MQTT message stores its MQTT extension next to the quota owner. QoS 2 must stay exactly once while the publisher
-// waits.
+// A stored MQTT message carries both its MQTT extension and its quota owner. QoS 2 delivery must remain exactly-once while
+// the quota delays the publisher.
 func TestQuotasDelayMQTTPublishers(t *testing.T) {
 	runMQTTFlow(t, func(f *mqttFlow) {
 		f.c.change(f.c.Machines[0], "PUT", "/api/user-limits/guest/max-stored-bytes", `{"value":100000}`)
@@ -179,7 +179,7 @@ func TestQuotasDelayMQTTPublishers(t *testing.T) {
 	})
 }
 
-// After a partition, nodes confirm messages for several seconds before gossip finds them again.
+// After a partition heals, nodes confirm messages for several seconds before gossip rediscovers those nodes.
 func TestAQuotaHoldsWhileOnlyGossipIsDown(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		c.Connect("setup", c.Machines[0]).Must(&wire.QueueDeclare{Queue: "q", Durable: true})

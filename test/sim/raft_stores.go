@@ -19,8 +19,8 @@ import (
 // errNotFound has the exact text that hashicorp/raft expects for a missing key.
 var errNotFound = errors.New("not found")
 
-// disk is a machine's persistent state. The shared log is in files, which can lose unsynced data. All other state is
-// synced on every write.
+// disk is a machine's persistent state. The shared log is stored in simulated files, which can lose unsynced data. All other
+// state is synced on every write.
 type disk struct {
 	mu          sync.Mutex
 	files       *memfs.FS

@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/test/chaos/workload"
 )
 
-// Two checks of the raw clients need conditions that a few random schedules may not produce. An acknowledgement
-// counts as committed only after a period without faults, and a minority confirm needs an isolated publisher.
+// This test covers two raw-client checks that a few random schedules may never trigger. The check of committed
+// acknowledgements needs a fault-free period, and the check for confirms from a minority needs an isolated publisher.
 func TestRawClientsWhileHealthyAndWhileIsolated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewCluster(t, *seed, 3)

@@ -23,8 +23,8 @@ const (
 
 var rawQueues = []string{"q0", "q1", "q2", "q3"}
 
-// rawClients add to a campaign's history from frame-level connections to random nodes. They check the rules
-// that a client library hides, such as repeated confirms, and those that depend on the simulator's state.
+// rawClients are frame-level clients that connect to random nodes and record to a campaign's history. They detect violations
+// that a client library would hide, such as duplicate confirms, or that depend on the simulator's state.
 type rawClients struct {
 	*campaign
 	load        context.Context // ends when the drain begins
@@ -83,7 +83,7 @@ func (r *rawClients) declare(leader int, queue string, rules history.Rules, args
 	r.rec.Record(history.Event{Type: history.Declare, Queue: queue, Rules: &rules})
 }
 
-// connect calls use with a new connection, and then checks that only a fault can have closed it.
+// connect runs the callback on a new connection. If the connection was closed, a fault must explain the close.
 func (r *rawClients) connect(ctx context.Context, node int, ev events, use func(*Client)) {
 	cl, err := r.c.Dial("raw", r.c.Machines[node-1], ev)
 	if err != nil {
@@ -97,7 +97,7 @@ func (r *rawClients) connect(ctx context.Context, node int, ev events, use func(
 	}
 }
 
-// rawBody names a message and pads it with copies of that name. One message in 50 is large.
+// rawBody returns a body that consists of the message's name, repeated as padding. One body in 50 is large.
 func rawBody(client string, seq int) string {
 	name, padding := fmt.Sprint(client, " ", seq, " "), seq*37%200
 	if seq%50 == 0 {
@@ -186,7 +186,7 @@ func (r *rawClients) poll(cl *Client, queue string, inbox <-chan arrival, rng *r
 
 func (r *rawClients) consume(cl *Client, queue string, inbox <-chan arrival, rng *rand.Rand) {
 	subscribe, prefetch := &wire.BasicConsume{Queue: queue, ConsumerTag: "c"}, 1+rng.IntN(20)
-	if queue == expiringQueue && r.load.Err() == nil { // leaving requeues the messages that this consumer has kept
+	if queue == expiringQueue && r.load.Err() == nil { // disconnecting requeues this consumer's unacknowledged messages
 		prefetch = 5
 		defer context.AfterFunc(r.load, cl.Abort)()
 		defer time.AfterFunc(upTo(rng, 4*time.Second), cl.Abort).Stop()

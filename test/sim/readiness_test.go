@@ -57,7 +57,7 @@ func TestReadyMeansThatTheNextNodeMayBeReplaced(t *testing.T) {
 	}
 }
 
-// A node that restarts while another is down becomes ready, and a ready node stays so.
+// A node that restarts while another node is down becomes ready, and a node that was ready stays ready.
 func TestReadinessDoesNotWaitForANodeThatIsDown(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		tolerated := func() int {

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// fiveNodes is an option of directed.
+// fiveNodes is an option for the directed helper that selects a five-node cluster.
 func fiveNodes(c *Cluster) {
 	for len(c.Machines) < 5 {
 		m := c.machine(len(c.Machines))

@@ -13,7 +13,7 @@ import (
 // recordLines is the number of log lines kept for a failure report.
 const recordLines = 4000
 
-// record keeps the last lines of all logs, by virtual time.
+// record holds the most recent log lines of all nodes, ordered by virtual time.
 type record struct {
 	began time.Time
 	level slog.Level
@@ -34,7 +34,7 @@ func (r *record) add(line string) {
 	r.next = (r.next + 1) % recordLines
 }
 
-// String is the record, oldest line first.
+// String returns the recorded lines, oldest first.
 func (r *record) String() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()

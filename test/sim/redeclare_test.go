@@ -39,8 +39,8 @@ func mustRoute(t *testing.T, s *Script, exchange string) {
 	}
 }
 
-// A client loses its node, reconnects at once and declares everything again. The cleanup after
-// the old node must not remove any of it, whenever it runs.
+// A client loses its node, reconnects immediately and redeclares everything. The cleanup of the failed node's objects must
+// not remove the redeclared ones, no matter when it runs.
 func TestObjectsRedeclaredAfterNodeFailureAreKept(t *testing.T) {
 	failures := map[string]func(*Machine){
 		"killed":    (*Machine).Kill,
@@ -178,8 +178,8 @@ func TestEveryKindOfDeclareRenewsExpiry(t *testing.T) {
 	})
 }
 
-// Each queue is declared again at another moment around its expiry. The client may get the old
-// queue or a new one, but that queue must keep the message that is confirmed next.
+// Each queue is redeclared at a slightly different time around its expiry. The client may get the old queue or a new one.
+// Either way, the next confirmed message must not be lost.
 func TestDeclareRacingWithExpiryKeepsConfirmedMessages(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		owner, s := c.Connect("owner", c.Machines[0]), c.Publisher("client", c.Machines[1])

@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// lateEntries is how many entries may follow the comparison of the replicas, because leaders remove deleted queues lazily.
+	// lateEntries is how many log entries may be appended after the replicas are compared. Leaders remove deleted queues
+	// lazily.
 	lateEntries = 20
 	// lateTime is how long a message may still be delivered after its settlement was appended. The leader may have been
 	// partitioned before the commit, and a partitioned connection keeps its in-flight data.
@@ -137,8 +138,8 @@ func (q *loggedQueue) settle(ranges []queue.Range, at time.Time) {
 	}
 }
 
-// verifyQueue requires that the log holds exactly the delivered messages, once each and in order.
-// history.Check requires that those were published, and that they include all confirmed messages.
+// verifyQueue checks that the log holds exactly the delivered messages, once each and in order. history.Check separately
+// verifies that every delivered message was published and every confirmed message was delivered.
 func (c *Cluster) verifyQueue(q *loggedQueue, events []history.Event, began time.Time) {
 	byID := map[copyID]*logged{}
 	for _, m := range q.messages {

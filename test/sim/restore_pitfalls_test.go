@@ -59,7 +59,7 @@ func TestRestoreRefusesBeforeItDeletesAnything(t *testing.T) {
 	})
 }
 
-// A queue that is older than the default queue type of its virtual host has no x-queue-type, and an import adds it.
+// A queue declared before its vhost got a default queue type has no x-queue-type argument, but an import adds one.
 func TestRestoreCanBeRepeatedForAQueueOlderThanTheDefaultType(t *testing.T) {
 	onOneNode(t, func(t *testing.T, c *Cluster, node restoreNode, s *Script) {
 		s.Must(&wire.QueueDeclare{Queue: "q", Durable: true})
@@ -77,7 +77,7 @@ func TestRestoreCanBeRepeatedForAQueueOlderThanTheDefaultType(t *testing.T) {
 func TestMessagesThatExpireDuringARestoreReachTheirStreamAndExpiredQueuesAreReported(t *testing.T) {
 	onOneNode(t, func(t *testing.T, c *Cluster, node restoreNode, s *Script) {
 		s.Must(&wire.QueueDeclare{Queue: "brief", Durable: true, Arguments: wire.Table{"x-expires": int32(500)}})
-		for i := range 8 { // the file has some of these before the stream, whichever groups they are in
+		for i := range 8 { // some of these precede the stream in the backup, regardless of their groups
 			s.Must(&wire.QueueDeclare{Queue: fmt.Sprint("a", i), Durable: true, Arguments: wire.Table{
 				"x-message-ttl": int32(1000), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "log"}})
 			s.PublishTo(fmt.Sprint("a", i), "expired")

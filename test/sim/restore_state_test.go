@@ -68,7 +68,7 @@ func TestARestoreContinuesQoS2ExchangesInBothDirections(t *testing.T) {
 		sub.exchange(nil, "PUBREL #2", "PUBLISH #3 t=c q2 dup", "PUBLISH #4 t=c q2 dup retain")
 		resent := mc.Publish(1, "t", "a", 2)
 		resent.Dup = true
-		pub.exchange(mc.Publish(2, "t", "new", 2), "PUBREC #2") // it has finished that exchange after the backup
+		pub.exchange(mc.Publish(2, "t", "new", 2), "PUBREC #2") // the client completed this ID's earlier QoS flow after the backup
 		pub.exchange(resent, "PUBREC #1")
 		pub.exchange(mc.Ack(packet.PUBREL, 3), "PUBCOMP #3")
 		pub.exchange(mc.Publish(3, "t", "last", 2), "PUBREC #3")

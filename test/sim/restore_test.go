@@ -25,7 +25,7 @@ import (
 // restoreNode sends the requests of a restore to one machine.
 type restoreNode struct {
 	m *Machine
-	// uploaded, if set, is called before each read of a backup's upload, and can end it with an error.
+	// uploaded, if set, is called before each read of the uploaded backup. Returning an error aborts the upload.
 	uploaded func(bytes int) error
 }
 
@@ -81,7 +81,7 @@ func restorable(t *testing.T, file []byte) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, definitions, _ := strings.Cut(string(r.Header().Definitions), `"vhosts"`) // each cluster salts its default user
+	_, definitions, _ := strings.Cut(string(r.Header().Definitions), `"vhosts"`) // the default user's password salt differs between clusters
 	lines, section, place := []string{definitions}, backup.Queue{}, 0
 	for {
 		record, err := r.Next()
@@ -129,7 +129,7 @@ func inCluster(t *testing.T, size int, f func(c *Cluster)) {
 	f(c)
 }
 
-// fillWithEveryKind stores messages in every state that a backup has.
+// fillWithEveryKind stores messages in every state that a backup can represent.
 func fillWithEveryKind(t *testing.T, c *Cluster) {
 	const hour = int32(3_600_000)
 	node, p := restoreNode{m: c.Machines[0]}, c.Connect("publisher", c.Machines[0])
@@ -221,7 +221,7 @@ func TestEveryKindOfMessageIsRestoredIntoClustersOfOtherSizes(t *testing.T) {
 	})
 }
 
-// numberedBackup has one queue or stream q, whose messages of 8 KiB start with their numbers.
+// numberedBackup builds a backup of one queue or stream, "q". Each 8 KiB message starts with its sequence number.
 func numberedBackup(t *testing.T, kind backup.Kind, arguments string, messages int) []byte {
 	var file bytes.Buffer
 	w, err := backup.NewWriter(&file, backup.Header{ID: [16]byte{byte(kind)}, Created: time.Now(), Level: 3, Definitions: []byte(
@@ -260,7 +260,7 @@ func TestRestoreLoadsEachMessageOnceAcrossALeaderChangeAndAnInterruption(t *test
 		node := restoreNode{m: c.Machines[c.other(leader)]}
 		node.uploaded = func(bytes int) error {
 			if bytes >= 4<<20 && c.Machines[leader].Node() != nil {
-				time.Sleep(3 * linkLatency) // batches are on their way, or committed and not confirmed
+				time.Sleep(3 * linkLatency) // batches are now in flight, or committed but not yet confirmed
 				c.Machines[leader].Crash()
 			}
 			return nil

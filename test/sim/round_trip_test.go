@@ -29,7 +29,7 @@ func TestRandomStatesSurviveBackupAndRestore(t *testing.T) {
 	}
 }
 
-// backupRoundTrip gives each cluster its own bubble, so that both can continue from the time of the backup.
+// backupRoundTrip runs each cluster in its own synctest bubble, so both clocks can continue from the backup time.
 func backupRoundTrip(t *testing.T, seed uint64) {
 	var (
 		rng   = rand.New(rand.NewPCG(seed, 5))

@@ -21,7 +21,7 @@ type rpcClass int
 const (
 	heartbeats rpcClass = iota
 	appends
-	metaAppends // of the meta group; a delay of appends also applies to them
+	metaAppends // the meta group's appends; also subject to any delay of the appends class
 	otherCalls  // votes, snapshots, metadata requests, and forwarded publishes and settlements
 	rpcClasses
 )
@@ -40,7 +40,7 @@ func classOf(method string) rpcClass {
 type rpcDelays struct {
 	mu       sync.Mutex
 	by       map[rpcRoute]time.Duration
-	lagUntil map[string]time.Time // by host: when it gets the meta group's appends again
+	lagUntil map[string]time.Time // per host, when the meta group's appends resume
 }
 
 type rpcRoute struct {
@@ -96,7 +96,7 @@ func (c *Cluster) delayRPCs(f Fault) {
 	time.Sleep(f.For + f.With)
 }
 
-// overtake lets a leader that was replaced get the heartbeats of the new term well before any append.
+// overtake makes the new term's heartbeats reach a deposed leader well before any append does.
 func (c *Cluster) overtake(f Fault) {
 	c.logger.Info("-- heartbeats overtake appends", "node", c.Machines[f.On].Name, "by", f.With)
 	defer c.delayClass(c.linksTo(f.On), appends, f.With)()
@@ -115,8 +115,8 @@ type rpcConn struct {
 	delays *rpcDelays
 	route  rpcRoute
 
-	// writing guards the fields below. It is a channel because its holder may wait for room in the
-	// socket, and the virtual clock stops while a goroutine waits for a mutex.
+	// writing guards the fields below. It is a channel instead of a mutex because the holder may block on a socket write, and
+	// the virtual clock does not advance while a goroutine waits for a mutex.
 	writing chan struct{}
 	preface int    // bytes of the connection preface still to come
 	partial []byte // an incomplete frame
@@ -202,7 +202,7 @@ func (c *rpcConn) hold(frame []byte) (bool, error) {
 		return false, nil
 	}
 	*queue = append(*queue, heldFrame{bytes.Clone(frame), time.Now().Add(delay)})
-	if delay > 0 { // otherwise it follows its predecessor
+	if delay > 0 { // otherwise the frame is released along with the one before it
 		time.AfterFunc(delay, func() { c.release(queue) })
 	}
 	return true, nil

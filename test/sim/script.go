@@ -97,7 +97,7 @@ func (s *Script) Confirmed() int {
 	return len(s.acks)
 }
 
-// AwaitConfirms waits until everything is confirmed, and says how long that took.
+// AwaitConfirms waits until every publish is confirmed, and returns how long that took.
 func (s *Script) AwaitConfirms(within time.Duration) time.Duration {
 	s.tb.Helper()
 	began := time.Now()

@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// seamKinds are the faults that only seam campaigns draw.
+// seamKinds lists the faults that only seam campaigns inject.
 var seamKinds = []string{"clockstep", "oldflip", "metalag"}
 
-// clockSettleTime separates two clock steps, so that the wrong clocks are a minority in every node's measurements.
+// clockSettleTime is the wait between two clock jumps, so that no node ever measures a majority of skewed clocks.
 const clockSettleTime = 4 * time.Second
 
 // seamEpisodes is small, because many short campaigns cover more topologies than a few long ones.
@@ -62,7 +62,7 @@ func (c *Cluster) returnWithOldMetadata(f Fault) {
 	time.Sleep(f.With)
 }
 
-// flipSealed flips a bit in a segment that is no longer written, and restarts the node so that its caches are empty.
+// flipSealed flips a bit in a sealed log segment, and restarts the node to empty its caches.
 func (m *Machine) flipSealed(f Fault) {
 	const logs = "/data/log"
 	time.Sleep(f.For)

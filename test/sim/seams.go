@@ -18,8 +18,8 @@ const (
 	seamWarmUp = 1600 * time.Millisecond
 )
 
-// SeamCampaign runs one round of the seam workload under the episodes of a seed. Every eighth seed has five nodes.
-// It is called in a bubble. If kind is not empty, every episode begins with that kind of fault.
+// SeamCampaign runs one seam round under the fault episodes generated from seed. Every eighth seed uses five nodes. It must
+// be called in a synctest bubble. If kind is not empty, every episode begins with that kind of fault.
 func SeamCampaign(tb testing.TB, seed uint64, kind string, trace bool) {
 	machines := 3
 	if seed%8 == 0 {

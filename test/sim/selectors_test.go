@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// publishNumbered publishes the numbers first to last with the header n, and with n modulo 3 as the stream filter value.
+// publishNumbered publishes messages first to last. Header "n" holds the number, and the stream filter value is n%3.
 func publishNumbered(p *Script, queue string, first, last int) {
 	p.tb.Helper()
 	publishNumberedTo(p, &wire.BasicPublish{RoutingKey: queue}, first, last)

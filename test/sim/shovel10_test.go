@@ -23,7 +23,7 @@ func TestAMQP10Shovels(t *testing.T) {
 		}
 		finish := func() { c.await(c.up(), "the shovel finishes", func(s shovelStatus) bool { return s.State == "" }) }
 
-		// From AMQP 0-9-1 to a remote address, covering each reason for which a message is not forwarded.
+		// Shovel from AMQP 0-9-1 to a remote address, covering every reason that a message may not be forwarded.
 		c.fill(1, 9, 20)
 		define(`"src-uri":"amqp://","src-queue":"src","src-delete-after":9`, end("dest", remote, "/exchanges/x"), `"on-unroutable":"keep"`)
 		c.awaitState("terminated", "login failed")
@@ -36,13 +36,13 @@ func TestAMQP10Shovels(t *testing.T) {
 		c.change(c.up(), "POST", "/api/bindings/%2F/e/x/q/a", "{}")
 		finish()
 
-		// From a remote address to a local one. The messages beyond the count stay at the source.
+		// Shovel from a remote address to a local one. Messages beyond the configured count stay at the source.
 		c.change(c.up(), "PUT", "/api/queues/%2F/b", `{"durable":true}`)
 		define(end("src", remote, "/queues/a"), `"src-prefetch-count":4,"src-delete-after":7`, end("dest", "amqp://", "/queues/b"))
 		finish()
 		c.wantQueue("a", numbers(8, 9))
 
-		// From a local address to AMQP 0-9-1. A pause drains the idle link.
+		// Shovel from a local address to AMQP 0-9-1. Pausing the shovel drains the idle link.
 		define(end("src", "amqp://", "/queues/b"), `"dest-uri":"amqp://","dest-queue":"dst"`)
 		c.await(c.up(), "all is forwarded", func(s shovelStatus) bool { return s.Forwarded == 7 })
 		c.change(c.up(), "PUT", "/api/shovels/vhost/%2F/s/pause", "")
@@ -78,7 +78,8 @@ func TestAMQP10ShovelSurvivesTheLossOfItsNodeAndWorksWithoutAcks(t *testing.T) {
 			return !slices.ContainsFunc(numbers(1, 20), func(n string) bool { return !slices.Contains(moved, n) })
 		})
 
-		// A pause forwards what the source has already removed. The bare message and the user-id pass unchanged.
+		// On pause, the shovel still forwards messages that the source has already removed. The bare message and the user-id
+		// are unchanged.
 		c.change(c.up(), "DELETE", "/api/parameters/shovel/%2F/s", "")
 		c.awaitState("", "")
 		c.drain("src")

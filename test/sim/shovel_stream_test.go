@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// set replaces the whole parameter.
+// set replaces the shovel's entire definition.
 func (c shovelScript) set(keys string) {
 	c.change(c.up(), "PUT", "/api/parameters/shovel/%2F/s", `{"value":{"reconnect-delay":1,`+keys+`}}`)
 }
@@ -39,7 +39,7 @@ func TestAShovelKeepsItsOffsetInAStream(t *testing.T) {
 				c.appendToStream(1, 3)
 				c.set(keys)
 				c.awaitState("running", "")
-				c.whilePaused(func() { c.appendToStream(4, 6) }) // before its first message
+				c.whilePaused(func() { c.appendToStream(4, 6) }) // before the shovel has moved any message
 				c.wantQueue("dst", numbers(4, 6))
 				c.whilePaused(func() {
 					c.appendToStream(7, 9)

@@ -33,13 +33,13 @@ func (c shovelScript) get(m *Machine, path string, v any) {
 	(&Script{tb: c.t}).api(m, "GET", path, "", v)
 }
 
-// define sets the parameter. Later keys override the defaults.
+// define creates or updates the shovel. The given keys override the defaults.
 func (c shovelScript) define(keys string) {
 	c.change(c.up(), "PUT", "/api/parameters/shovel/%2F/s",
 		`{"value":{"src-uri":"amqp://","src-queue":"src","dest-uri":"amqp://","dest-queue":"dst","reconnect-delay":1,`+keys+`}}`)
 }
 
-// await waits until the status that m reports matches. A deleted shovel has the zero status.
+// await waits until m reports a shovel status that satisfies match. A deleted shovel has the zero status.
 func (c shovelScript) await(m *Machine, what string, match func(shovelStatus) bool) (s shovelStatus) {
 	c.t.Helper()
 	if !c.Await(2*time.Minute, what, func() bool {
@@ -58,7 +58,7 @@ func (c shovelScript) awaitState(state, reason string) shovelStatus {
 	return c.await(c.up(), state+" "+reason, func(s shovelStatus) bool { return s.State == state && strings.Contains(s.Reason, reason) })
 }
 
-// fill publishes the numbers from first to last to src, a quorum queue that drops a message after few requeues.
+// fill publishes the numbers from first to last to src, a quorum queue with the given delivery limit.
 func (c shovelScript) fill(first, last, deliveryLimit int) {
 	p := c.Connect("publisher", c.up())
 	defer p.Abort()

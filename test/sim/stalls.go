@@ -1,8 +1,8 @@
 package sim
 
-// Pause imitates SIGSTOP until resume is called. The node receives nothing and sends nothing, and
-// its connections stay open, including those of clients. Goroutines cannot be stopped in a
-// bubble, so its timers keep firing; a real process would see them all expire when it wakes.
+// Pause simulates SIGSTOP until resume is called. The node receives nothing and sends nothing, and its connections stay open,
+// including those of clients. Goroutines cannot be suspended in a synctest bubble, so the node's timers keep firing. In a
+// real process, they would all expire at once on resume.
 func (c *Cluster) Pause(i int) (resume func()) {
 	m := c.Machines[i]
 	c.logger.Info("-- paused", "node", m.Name)

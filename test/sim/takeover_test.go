@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// The failed node has the single active consumer, which holds messages. The test runs with and without that node as the
-// leader.
+// The single active consumer is on the failed node and has unacknowledged messages. The test covers that node both being and
+// not being the leader.
 func TestDeliveriesResumeAfterASilentFailure(t *testing.T) {
 	for leads := range 2 {
 		t.Run(fmt.Sprintf("n%d leads", leads+1), func(t *testing.T) {
@@ -26,8 +26,8 @@ func TestDeliveriesResumeAfterASilentFailure(t *testing.T) {
 	}
 }
 
-// n1 returns from a long partition and leads again, while the consumer at n3 holds messages. n3 was also partitioned
-// earlier, so the meta group has declared it dead once.
+// n1 returns from a long partition and becomes leader again, while the consumer on n3 has unacknowledged messages. n3 was
+// also partitioned earlier, so the meta group has already declared n3 dead once.
 func TestReturningLeaderWaitsForEveryNode(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		heal := c.Isolate(2)
@@ -51,7 +51,7 @@ func TestReturningLeaderWaitsForEveryNode(t *testing.T) {
 	})
 }
 
-// Gossip is slower than Raft to recover from a partition. Here it is down altogether when the leader changes.
+// Gossip recovers from a partition more slowly than Raft. In this test, gossip is entirely down when the leader changes.
 func TestTakeoverDoesNotTrustGossip(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 1)
@@ -73,8 +73,8 @@ func TestTakeoverDoesNotTrustGossip(t *testing.T) {
 	})
 }
 
-// singleActive declares q on the machine that is to lead it, with a standby consumer and an active one that holds three
-// messages.
+// singleActive declares q through its intended leader, and starts a standby consumer and an active consumer. The active
+// consumer has three unacknowledged messages.
 func singleActive(c *Cluster, leads, activeAt, standbyAt int) (active, standby *Script) {
 	c.tb.Helper()
 	p := c.Connect("p", c.Machines[leads])

@@ -18,8 +18,8 @@ func (s *Script) txSend(ms ...wire.Method) {
 	}
 }
 
-// commitAsParticipant commits with a large message for the queue "ballast". That makes its group the primary, so all
-// other parts are prepared and their messages are written twice.
+// commitAsParticipant adds a large message for the queue "ballast" and commits. That queue's group becomes the transaction's
+// primary, so all other groups go through the prepare phase and write their messages twice.
 func (s *Script) commitAsParticipant() {
 	s.tb.Helper()
 	s.PublishTo("ballast", strings.Repeat("x", 2000))
@@ -153,8 +153,8 @@ func TestTransactionsSettleForEveryKindOfConsumer(t *testing.T) {
 	})
 }
 
-// The coordinator and the leader of the input fail after the input's part is prepared. Its key stays busy until the
-// new leader knows the outcome.
+// The coordinator and the input queue's leader fail after the acknowledgement is prepared. The message's group key stays
+// locked until the new leader learns the transaction's outcome.
 func TestAPreparedAcknowledgementKeepsItsKeyThroughFailover(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "out", 0)

@@ -94,8 +94,8 @@ func TestATransactionIsAllOrNothing(t *testing.T) {
 	})
 }
 
-// Each round kills one node at another moment of a commit. Over the rounds, that node is the coordinator, the
-// primary's leader and a participant's leader. The last round kills all nodes.
+// Each round kills one node at a different point in a commit. The victim is, in turn, the coordinator, the primary's leader
+// and a participant's leader. The last round kills all nodes.
 func TestTransfersWithNodesKilledDuringTheCommit(t *testing.T) {
 	moments := []time.Duration{5, 15, 25, 35, 45, 55, 65, 75}
 	if testing.Short() {

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// byMetaRole returns the machine of the meta leader and another one.
+// byMetaRole returns the machines of the meta group's leader and of one follower.
 func byMetaRole(c *Cluster) (leader, follower *Machine) {
 	i := slices.IndexFunc(c.Machines, func(m *Machine) bool {
 		s := m.Node().Status()

@@ -38,7 +38,7 @@ func (f Frame) Header(name string) string {
 	return ""
 }
 
-// Error describes the frame, which Expect returns as an error if it is unexpected.
+// Error describes the frame. Frame implements error so that Expect can return an unexpected frame.
 func (f Frame) Error() string {
 	return fmt.Sprintf("unexpected STOMP frame %s %q %.200q", f.Command, f.Headers, f.Body)
 }
@@ -50,7 +50,7 @@ type Client struct {
 	w    *bufio.Writer
 }
 
-// New returns a client on conn that has not sent anything.
+// New returns a client that uses conn. It does not send CONNECT.
 func New(conn net.Conn) *Client {
 	return &Client{Conn: conn, r: bufio.NewReaderSize(conn, 32<<10), w: bufio.NewWriterSize(conn, 32<<10)}
 }
@@ -82,8 +82,8 @@ func (c *Client) Connect(headers ...string) (Frame, error) {
 	return c.Expect("CONNECTED")
 }
 
-// Write buffers a frame until Flush, which also reports its errors. Headers are
-// written as given, in the form "name:value". A body gets a content-length.
+// Write buffers a frame. Flush sends it and reports any write error. Headers are written as given, in the form "name:value".
+// A content-length header is added if there is a body.
 func (c *Client) Write(command string, body []byte, headers ...string) {
 	c.w.WriteString(command)
 	for _, h := range headers {

@@ -109,7 +109,7 @@ func (f *fixture) ctl(n *cluster.Node, args ...string) string {
 	return string(out)
 }
 
-// runExample runs the Python example. It starts again if the example hangs, as it does when the gateway moves meanwhile.
+// runExample runs the Python example, and retries if it hangs. That happens if the gateway changes nodes mid-run.
 func (f *fixture) runExample() {
 	f.await("the example completes", func() bool {
 		ctx, cancel := context.WithTimeout(f.ctx, 30*time.Second)
@@ -187,7 +187,7 @@ func (f *fixture) login(user string) *client {
 	return c
 }
 
-// expect waits for a line that contains all parts of a pattern, which are separated by "|". It repeats the request, if there is one.
+// expect waits for a line that contains every "|"-separated part of pattern. Meanwhile it resends request, if given.
 func (c *client) expect(pattern string, request ...string) {
 	c.f.Helper()
 	var skipped []string

@@ -51,8 +51,8 @@ type Config struct {
 
 	UserDN   string // pattern for the user's DN or lookup value; default ${username}
 	BindName string // pattern for the bind name; defaults to UserDN
-	// LookupAttribute is the attribute that is searched for UserDN under LookupBase. If it is "", UserDN is the DN
-	// itself.
+	// The user's DN is found by searching LookupBase for an entry whose LookupAttribute equals UserDN. If
+	// LookupAttribute is "", UserDN is used as the DN.
 	LookupAttribute, LookupBase string
 	LookupAs                    Login
 	GroupBase                   string // search base for nested groups; defaults to LookupBase
@@ -131,8 +131,8 @@ func New(cfg Config) (*Backend, error) {
 // Name returns RabbitMQ's name for the backend.
 func (b *Backend) Name() string { return "rabbit_auth_backend_ldap" }
 
-// Authenticate binds with the client's name and password, and queries its tags. A client that was authenticated by
-// other means is only looked up.
+// Authenticate binds with the client's name and password, and queries the user's tags. If the client was already
+// authenticated by other means, the user is only looked up.
 func (b *Backend) Authenticate(ctx context.Context, c auth.Credentials) (auth.Account, error) {
 	u, err := b.find(ctx, c)
 	if err != nil {
@@ -199,7 +199,7 @@ func (b *Backend) find(ctx context.Context, c auth.Credentials) (*user, error) {
 	return u, nil
 }
 
-// errUserName rejects a name that a directory could truncate or alter, and so mistake for another user's name.
+// errUserName is returned for a name that the LDAP server could truncate or normalize into another user's name.
 var errUserName = errors.New("an LDAP user name must be valid UTF-8 without NUL characters")
 
 // errRefused means that the server was reachable and rejected the credentials.
@@ -214,7 +214,7 @@ func bind(conn *goldap.Conn, as Login) error {
 	return err
 }
 
-// lookUp searches for the user's DN. As in RabbitMQ, it keeps the search value unless there is exactly one match.
+// lookUp searches for the user's DN. As in RabbitMQ, the search value is used as the DN unless exactly one entry matches.
 func (b *Backend) lookUp(conn searcher, u *user) error {
 	found, err := search(conn, b.cfg.LookupBase, goldap.ScopeWholeSubtree, b.cfg.LookupAttribute, u.dn)
 	switch {
@@ -228,7 +228,7 @@ func (b *Backend) lookUp(conn searcher, u *user) error {
 	return nil
 }
 
-// with runs do on a connection that is bound with the given login.
+// with runs the callback on an LDAP connection that is bound with the given login.
 func (b *Backend) with(ctx context.Context, as Login, do func(*goldap.Conn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, b.cfg.Timeout)
 	defer cancel()
@@ -257,7 +257,7 @@ func (b *Backend) connectAny(ctx context.Context, as Login) (*goldap.Conn, error
 	end, _ := ctx.Deadline() // callers always set a deadline
 	var errs []error
 	for i, server := range b.cfg.Servers {
-		conn, err := b.connect(ctx, server, time.Until(end)/time.Duration(len(b.cfg.Servers)-i), as) // the remaining servers share the time
+		conn, err := b.connect(ctx, server, time.Until(end)/time.Duration(len(b.cfg.Servers)-i), as) // split the time left among the remaining servers
 		if err == nil {
 			context.AfterFunc(ctx, func() {
 				conn.Close()
@@ -282,7 +282,7 @@ func (b *Backend) connect(ctx context.Context, server string, within time.Durati
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { tcp.Close() })
-	defer stop() // before the context ends
+	defer stop() // must run before the context is canceled
 	secure, raw := b.cfg.TLS.Clone(), tcp
 	secure.ServerName = cmp.Or(b.cfg.ServerName, server)
 	if b.cfg.OverTLS {
@@ -316,7 +316,7 @@ func (b *Backend) failed(err error) error {
 	return fmt.Errorf("%w: %w", auth.ErrUnavailable, err)
 }
 
-// evaluate runs a query for a user. It connects to the LDAP server only when the query first needs it.
+// evaluate runs a query for a user. It connects to the LDAP server lazily, on the query's first search.
 func (b *Backend) evaluate(ctx context.Context, u *user, query check, what, name string, about map[string]string) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, b.cfg.Timeout)
 	defer cancel()

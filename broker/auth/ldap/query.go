@@ -40,8 +40,8 @@ const (
 	maxNestedGroups = 1000              // limit on a user's nested groups
 )
 
-// errNoEntry is an error and not a false result, because directories also report unreadable entries as missing. A "not"
-// query on an unreadable group of banned users must not admit them.
+// errNoEntry is an error rather than a false result, because LDAP servers also report unreadable entries as missing.
+// Otherwise a "not" query on an unreadable group of banned users would admit those users.
 var errNoEntry = errors.New("LDAP entry does not exist or is not readable")
 
 // CheckQuery validates an authorization query.
@@ -56,7 +56,7 @@ func CheckTags(s string) error {
 	return err
 }
 
-// parseQuery reads one of RabbitMQ's queries, an Erlang term.
+// parseQuery parses a RabbitMQ LDAP query, which is written as an Erlang term.
 func parseQuery(s string) (check, error) {
 	t, err := parseTerm(s)
 	if err != nil {
@@ -65,7 +65,7 @@ func parseQuery(s string) (check, error) {
 	return toCheck(t)
 }
 
-// parseTags reads a list of tags with their queries.
+// parseTags parses a list of {Tag, Query} pairs.
 func parseTags(s string) (tags []tagQuery, err error) {
 	t, err := parseTerm(s)
 	if err != nil {
@@ -160,7 +160,7 @@ var scopes = map[string]int{
 	"singlelevel": goldap.ScopeSingleLevel, "single_level": goldap.ScopeSingleLevel, "onelevel": goldap.ScopeSingleLevel, "one_level": goldap.ScopeSingleLevel,
 }
 
-// toBranches chooses a query by the value of a variable: [{permission, read, Query}, ...].
+// toBranches compiles a query that branches on the value of a variable: [{permission, read, Query}, ...].
 func toBranches(t any) (check, error) {
 	type branch struct {
 		variable, value string
@@ -199,7 +199,7 @@ func toBranches(t any) (check, error) {
 	}, nil
 }
 
-// toAll compiles an "and" or "or" query. Evaluation stops at the first result that equals decisive.
+// toAll compiles an "and" or "or" query. Evaluation short-circuits on a result equal to the decisive argument.
 func toAll(t any, decisive bool) (check, error) {
 	of, ok := t.(list)
 	if !ok {
@@ -225,7 +225,7 @@ func toAll(t any, decisive bool) (check, error) {
 	}, nil
 }
 
-// worseError returns the more serious error: a, unless it is nil or errNoEntry and b is an error.
+// worseError returns the more serious of two errors. It prefers the first, unless that is nil or errNoEntry.
 func worseError(a, b error) error {
 	if a == nil || (b != nil && errors.Is(a, errNoEntry)) {
 		return b
@@ -233,7 +233,7 @@ func worseError(a, b error) error {
 	return a
 }
 
-// toText reads a query for a string, whose variables are replaced by substitute.
+// toText compiles a string-valued query. The substitute function expands its variables.
 func toText(t any, substitute func(string, map[string]string) string) (text, error) {
 	if s, ok := t.(str); ok {
 		return func(q *queryContext) ([]string, error) { return []string{substitute(string(s), q.variables)}, nil }, nil
@@ -282,7 +282,7 @@ func match(texts, expressions []string) (bool, error) {
 	return false, nil
 }
 
-// has tells whether an entry matches a filter.
+// has reports whether the entry at dn matches filter.
 func (q *queryContext) has(dn, filter string) (bool, error) {
 	found, err := searchFilter(q, fillDN(dn, q.variables), goldap.ScopeBaseObject, filter)
 	return len(found) > 0, err
@@ -323,17 +323,17 @@ func (q *queryContext) inNested(group, member string, scope int) (bool, error) {
 	return false, nil
 }
 
-// equality is the filter for entries whose attribute has exactly this value.
+// equality returns a filter that matches entries whose attribute equals value.
 func equality(attribute, value string) string {
 	return "(" + attribute + "=" + goldap.EscapeFilter(value) + ")"
 }
 
-// search finds entries that have an attribute with a value.
+// search returns the entries whose attribute equals value.
 func search(in searcher, base string, scope int, attribute, value string) ([]*goldap.Entry, error) {
 	return searchFilter(in, base, scope, equality(attribute, value))
 }
 
-// searchFilter finds the entries that match a filter, with the wanted attributes.
+// searchFilter returns the requested attributes of the entries that match filter.
 func searchFilter(in searcher, base string, scope int, filter string, wanted ...string) ([]*goldap.Entry, error) {
 	if wanted == nil {
 		wanted = []string{"1.1"} // no attributes (RFC 4511, section 4.5.1.8)

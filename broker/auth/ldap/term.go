@@ -48,7 +48,7 @@ type reader struct {
 	depth int
 }
 
-// parseTerm reads a term; a dot may end it.
+// parseTerm parses an Erlang term with an optional trailing dot.
 func parseTerm(s string) (any, error) {
 	r := &reader{rest: s}
 	t, err := r.term()
@@ -75,7 +75,7 @@ func (r *reader) space() {
 	}
 }
 
-// skip consumes mark if it is next, and reports whether it was.
+// skip consumes the string mark if the remaining input starts with it, and reports whether it did.
 func (r *reader) skip(mark string) bool {
 	r.space()
 	rest, there := strings.CutPrefix(r.rest, mark)

@@ -24,12 +24,12 @@ func fill(pattern string, variables map[string]string) string {
 	return strings.NewReplacer(placeholders(variables)...).Replace(pattern)
 }
 
-// fillExpression is fill for a regular expression, in which each value matches only itself.
+// fillExpression is like fill for a regular expression: the values are escaped so that they match literally.
 func fillExpression(expression string, variables map[string]string) string {
 	return auth.FillExpression(expression, placeholders(variables)...)
 }
 
-// placeholders lists each variable's placeholder, followed by its value.
+// placeholders returns the variables as a flat list of placeholder, value pairs.
 func placeholders(variables map[string]string) []string {
 	pairs := make([]string, 0, 2*len(variables))
 	for name, value := range variables {

@@ -11,9 +11,9 @@ import (
 // issuerWarningInterval is the shortest time between two issuer warnings for one resource server.
 const issuerWarningInterval = time.Minute
 
-// checkIssuer compares the iss claim of a token whose signature is valid with the configured issuer,
-// ignoring a trailing slash. A provider that signs for several tenants with the same keys makes iss
-// the only claim that tells them apart. RabbitMQ does not check it, so by default a mismatch is only logged.
+// checkIssuer compares a verified token's iss claim with the configured issuer, ignoring a trailing slash. If a
+// provider uses the same signing keys for several tenants, only iss distinguishes the tenants. RabbitMQ does not
+// check iss, so by default a mismatch is only logged.
 func (b *Backend) checkIssuer(s *server, claims jwt.MapClaims) error {
 	want := s.signer.Issuer
 	got, _ := claims["iss"].(string)

@@ -16,8 +16,8 @@ import (
 	"strings"
 )
 
-// ParseKey reads a signing key from a file: a public key or a certificate in PEM, or a key in
-// JSON, which may be a secret for HS256.
+// ParseKey parses the contents of a signing key file: a PEM public key, a PEM certificate, or a JSON Web Key,
+// which may hold an HS256 secret.
 func ParseKey(text []byte) (any, error) {
 	if text = bytes.TrimSpace(text); bytes.HasPrefix(text, []byte("{")) {
 		var key jwk

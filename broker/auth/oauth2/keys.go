@@ -115,8 +115,8 @@ func (k *keys) find(ctx context.Context, id string) (any, error) {
 	return known[id], missing(known[id], id)
 }
 
-// mayFetch rate-limits fetches, so that tokens with made-up key IDs cannot overload the provider. The burst allowance
-// still finds a key that is rotated just after a fetch.
+// mayFetch rate-limits fetches, so that tokens with made-up key IDs cannot overload the provider. It allows short
+// bursts, so that a key rotated just after a fetch is still found.
 func (k *keys) mayFetch() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

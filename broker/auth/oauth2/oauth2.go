@@ -173,8 +173,8 @@ func New(cfg Config) (*Backend, error) {
 // Name returns RabbitMQ's name for the backend.
 func (b *Backend) Name() string { return "rabbit_auth_backend_oauth2" }
 
-// Authenticate treats the password as a token. The user name comes from the token, and the one that the client sent is
-// ignored.
+// Authenticate treats the password as a token. It takes the user name from the token and ignores the user name that
+// the client sent.
 func (b *Backend) Authenticate(ctx context.Context, c auth.Credentials) (auth.Account, error) {
 	t, err := b.token(ctx, c.Password)
 	if err != nil {
@@ -188,8 +188,8 @@ func (b *Backend) Authorize(ctx context.Context, c auth.Credentials) (auth.Accou
 	return b.Authenticate(ctx, c)
 }
 
-// serverFor selects a token's resource server as RabbitMQ does: the one in its audience, or else the only one with
-// AnyAudience.
+// serverFor selects a token's resource server as RabbitMQ does: the server named in the token's audience, or else
+// the only server with AnyAudience.
 func (b *Backend) serverFor(claims jwt.MapClaims) (s *server, err error) {
 	for _, name := range words(claims["aud"]) {
 		named := b.servers[name]
@@ -215,7 +215,7 @@ func (b *Backend) serverFor(claims jwt.MapClaims) (s *server, err error) {
 // expensive, and reconnecting clients and the management UI present the same token repeatedly.
 func (b *Backend) token(ctx context.Context, text string) (*token, error) {
 	digest := sha256.Sum256([]byte(text))
-	if t, ok := b.verified.Find(digest); ok && t.keys.fetchedAt().Equal(t.keysFetched) { // a later fetch may have revoked its key
+	if t, ok := b.verified.Find(digest); ok && t.keys.fetchedAt().Equal(t.keysFetched) { // the signing key may have been revoked if the keys were refetched
 		return t, nil
 	}
 	t, err := b.read(ctx, text)
@@ -361,7 +361,7 @@ func words(claim any) (list []string) {
 type token struct {
 	b           *Backend
 	syntax      *syntax
-	keys        *keys     // the key set that verified it
+	keys        *keys     // the key set that verified the token
 	keysFetched time.Time // when that key set was fetched
 	user        string
 	tags        []string
@@ -398,7 +398,7 @@ func (t *token) MayRoute(a auth.Access, exchange auth.Resource, routingKey strin
 	})
 }
 
-// any looks for a scope that grants something in a vhost.
+// any reports whether one of the token's scopes for vhost satisfies the predicate.
 func (t *token) any(vhost string, grants func(*scope) bool) (bool, error) {
 	if err := t.expired(); err != nil {
 		return false, err

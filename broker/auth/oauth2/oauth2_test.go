@@ -271,7 +271,7 @@ func TestB11EachResourceServerHasItsOwnProvider(t *testing.T) {
 		name   string
 		by     *provider
 		claims jwt.MapClaims
-		tags   string // "": refused
+		tags   string // "" if the login must fail
 		user   string
 	}{
 		{"for one name", here, jwt.MapClaims{"aud": "prod", "scope": "prod.tag:a d:tag:b"}, "a", "anna"},

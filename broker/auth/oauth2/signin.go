@@ -75,8 +75,8 @@ func (s *SignIn) provider(ctx context.Context) (metadata, error) {
 	return known, nil
 }
 
-// Address returns the provider's login URL. The browser is sent back to redirect with state and a code, which can be
-// redeemed only with the verifier for challenge.
+// Address returns the provider's login URL. After login, the browser is sent to the redirect URL with state and an
+// authorization code. Redeeming the code requires the PKCE verifier that matches challenge.
 func (s *SignIn) Address(ctx context.Context, redirect, state, challenge string) (string, error) {
 	p, err := s.provider(ctx)
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package conntest keeps the names of the test doubles of package connection.
+// Package conntest preserves the old API of the test doubles for package connection.
 //
 // Deprecated: Use broker/core/coretest and broker/protocol/amqp091/amqptest.
 package conntest

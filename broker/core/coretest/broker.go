@@ -46,7 +46,7 @@ type Broker struct {
 	queues   map[queue.ID]*mailbox
 	events   []func()
 	wake     chan struct{}
-	hold     bool // confirms wait for Release
+	hold     bool // if set, confirms wait for ReleaseConfirms
 	refuse   error
 	held     []confirm.Receipt
 }
@@ -125,7 +125,7 @@ func Run(tb testing.TB, cfg core.Config) *core.Broker {
 // stopTimeout is how long a component may take to stop before its test fails.
 const stopTimeout = time.Minute
 
-// Go starts a component, which runs until stop is called. stop may be called again.
+// Go runs a component in the background until stop is called. Calling stop more than once is safe.
 func Go(tb testing.TB, run func(context.Context) error) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 )
 
-// Conn is a core.Conn without a socket. Tests embed it and override what they observe.
+// Conn is a core.Conn without a socket. Tests embed it and override the methods they want to observe.
 type Conn struct{}
 
 // Blocked does nothing.

@@ -15,7 +15,7 @@ func (h handle) Drain(keepCredit bool, done func(leader.Drained)) {
 	h.s.q.dispatch()
 }
 
-// finishDrains responds to the drains of the consumers that can get nothing more.
+// finishDrains completes the pending drains of consumers that can receive no more messages.
 func (q *mailbox) finishDrains() {
 	for _, s := range q.subs {
 		if !s.active || (s.messages > 0 && len(q.ready) > 0) {

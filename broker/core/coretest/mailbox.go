@@ -86,7 +86,7 @@ func (q *mailbox) removed() {
 	}
 }
 
-// unused deletes an auto-delete queue after its last consumer.
+// unused deletes an auto-delete queue once its last consumer is gone.
 func (q *mailbox) unused() {
 	if !q.b.lazy && q.def.AutoDelete && q.used && q.consumers() == 0 && q.b.queues[q.def.ID] == q {
 		q.b.apply(topology.DeleteQueue{VHost: q.def.VHost, Name: q.def.Name, ID: q.def.ID})
@@ -191,7 +191,7 @@ func (b *Broker) Put(vhost, name, body string) {
 	b.queues[id].add(queue.Message{RoutingKey: name, Properties: []byte{0, 0}, Body: []byte(body)})
 }
 
-// FlagRedelivered flags a queue's ready messages, as a new leader does with those that may have been delivered.
+// FlagRedelivered marks a queue's ready messages as redelivered, as a new leader does for possibly delivered messages.
 func (b *Broker) FlagRedelivered(vhost, name string) {
 	id := b.Queue(vhost, name).ID
 	b.mu.Lock()

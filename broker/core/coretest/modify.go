@@ -6,8 +6,8 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// Modify keeps a delayed message with its consumer until the time has come, and requeues it earlier if the consumer is
-// released.
+// Modify leaves a delayed message assigned to its consumer. The message is requeued when the delay ends or the
+// consumer is released, whichever comes first.
 func (h handle) Modify(outcome leader.Answer, seq uint64, m leader.Modification) {
 	if wait := time.Until(time.UnixMilli(m.NotBefore)); wait > 0 && outcome != leader.Reject {
 		time.AfterFunc(wait, func() { h.Modify(outcome, seq, m) })
@@ -23,7 +23,7 @@ func (h handle) Modify(outcome leader.Answer, seq uint64, m leader.Modification)
 		d.Message.Extensions = d.Message.Extensions.WithAnnotations(m.Annotations)
 	}
 	if outcome == leader.Requeue && h.s.q.def.Type() != "quorum" {
-		d.Failed-- // settle counts it
+		d.Failed-- // settle increments it again
 	}
 	h.s.held[seq] = d
 	h.s.settle(seq, outcome)

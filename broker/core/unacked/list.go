@@ -21,12 +21,12 @@ type Entry[O any] struct {
 // acknowledgement therefore costs O(1) on average, and memory is proportional to the number of entries.
 type List[O any] struct {
 	entries []Entry[O] // ascending by tag
-	backing []Entry[O] // the array that entries is a part of
+	backing []Entry[O] // backing array of l.entries
 	gaps    int
 }
 
 const (
-	minGaps = 64   // fewer are not worth removing
+	minGaps = 64   // fewer gaps are not worth compacting
 	maxKept = 4096 // capacity that an empty list keeps
 )
 
@@ -75,8 +75,8 @@ func (l *List[O]) Take(tag uint64) (Entry[O], bool) {
 	return e, true
 }
 
-// TakeThrough removes the entries up to tag, or all for 0, and passes them to each in order. It returns false and
-// removes nothing if there is no entry with that tag.
+// TakeThrough removes the entries up to and including tag (all entries if tag is 0) and passes them to the callback
+// in order. If no entry has that tag, it removes nothing and returns false.
 func (l *List[O]) TakeThrough(tag uint64, each func(Entry[O])) bool {
 	end := len(l.entries)
 	if tag != 0 {
@@ -106,7 +106,7 @@ func (l *List[O]) Restore(entries []Entry[O]) {
 
 func isGap[O any](e Entry[O]) bool { return e.Owner == nil }
 
-// find first tries the position that the tag has if no tag is missing.
+// find returns the index of tag. As a fast path, it first assumes that the tags are consecutive.
 func (l *List[O]) find(tag uint64) (int, bool) {
 	if len(l.entries) == 0 || tag < l.entries[0].Tag {
 		return 0, false

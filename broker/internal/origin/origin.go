@@ -1,7 +1,7 @@
-// Package origin encodes where a consumer starts. Warren reports that to shovels, because AMQP has no way to learn the
-// identity of a stream, or the offset that "next" stands for before a message arrives.
+// Package origin encodes a consumer's start position, which Warren reports to shovels. AMQP itself offers no way to
+// learn a stream's identity, or to resolve the offset "next" before a message arrives.
 //
-// Over AMQP 0-9-1 the report ends a server-generated consumer tag. Over AMQP 1.0 it is a link property.
+// In AMQP 0-9-1, the origin is the suffix of a server-generated consumer tag. In AMQP 1.0, it is a link property.
 package origin
 
 import (
@@ -9,12 +9,12 @@ import (
 	"strings"
 )
 
-// Property is the key in the properties of the server's attach.
+// Property is the key of the link property that holds the origin in the server's attach frame.
 const Property = "warren:origin"
 
 const marker = "~origin:"
 
-// Origin is the start of a consumer. It is zero if the queue is not a stream.
+// Origin is a consumer's start position. It is zero if the queue is not a stream.
 type Origin struct {
 	Stream string // differs between clusters, and changes when the stream is deleted and declared again
 	Offset int64
@@ -38,7 +38,7 @@ func QueueOf(identity, cluster string) uint64 {
 // String returns the encoded form.
 func (o Origin) String() string { return marker + strconv.FormatInt(o.Offset, 10) + ":" + o.Stream }
 
-// Parse decodes the report at the end of text. ok is false if there is none.
+// Parse decodes the Origin at the end of text. ok is false if there is none.
 func Parse(text string) (o Origin, ok bool) {
 	const maxStreamBytes = 100
 	_, report, _ := strings.Cut(text, marker)

@@ -10,9 +10,9 @@ import (
 	"sync"
 )
 
-// limiter limits the connections of a service. At the limit, a new connection evicts the
-// longest-idle connection of the address with the most idle connections. It waits only while all
-// connections have a request in progress.
+// limiter limits the connections of a service. At the limit, a new connection evicts the longest-idle connection of the
+// address with the most idle connections. A new connection has to wait only if every existing connection has a request in
+// progress.
 type limiter struct {
 	max       int
 	penalties chan struct{} // held by connections in Penalize that have released their slot
@@ -33,8 +33,8 @@ func newLimiter(maxConns int) *limiter {
 // connKey is the context key of a request's *conn.
 type connKey struct{}
 
-// install makes server report which connections are busy. A connection is not busy while the server
-// waits for a request body, or a client that never sends one could lock out others.
+// install hooks into server to track which connections are busy. A connection counts as idle while the server waits for a
+// request body. Otherwise a client that never sends its body could lock out other clients.
 func (l *limiter) install(server *http.Server) {
 	server.RegisterOnShutdown(func() { close(l.stopping) })
 	server.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
@@ -147,7 +147,7 @@ func (ln *limitedListener) Accept() (net.Conn, error) {
 	return c, nil
 }
 
-// Close also ends the wait for a slot.
+// Close also unblocks an Accept call that is waiting for a slot.
 func (ln *limitedListener) Close() error {
 	ln.limiter.mu.Lock()
 	ln.closed = true

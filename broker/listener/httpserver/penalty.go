@@ -7,12 +7,12 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// maxPenalties is how many clients may wait out a penalty outside of the connection limit.
+// maxPenalties is how many clients may wait out a failed-login penalty without counting against the connection limit.
 const maxPenalties = 250
 
-// Penalize delays the response to a failed login by auth.LoginPenalty, even if the client hangs up,
-// so that guessing passwords is slow. The connection gives its slot to other clients in the
-// meantime, so it is closed after the response. A server shutdown ends the delay.
+// Penalize delays the response to a failed login by auth.LoginPenalty, even if the client hangs up, to slow down password
+// guessing. The connection releases its slot during the delay and is therefore closed after the response. A server shutdown
+// ends the delay.
 func Penalize(w http.ResponseWriter, r *http.Request) {
 	var stopping chan struct{}
 	if c, ok := r.Context().Value(connKey{}).(*conn); ok {

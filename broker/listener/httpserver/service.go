@@ -17,7 +17,7 @@ import (
 // Service holds the listeners of an HTTP service. Either or both may be nil.
 type Service struct {
 	Plain, Secure net.Listener
-	Files         tlsfiles.Files // for Secure
+	Files         tlsfiles.Files // TLS files for the Secure listener
 	tls           *tls.Config
 }
 
@@ -64,8 +64,8 @@ func (s *Service) HasCertificateFor(host string) bool {
 	return err == nil && current.Certificates[0].Leaf.VerifyHostname(host) == nil
 }
 
-// Serve runs server with at most maxConns connections until ctx ends. Requests that are then in
-// progress have the grace period to finish.
+// Serve runs server with at most maxConns connections until ctx is done. It then waits up to the grace period for requests in
+// progress to finish.
 func (s *Service) Serve(ctx context.Context, server *http.Server, maxConns int, grace time.Duration) (err error) {
 	limiter := newLimiter(maxConns)
 	limiter.install(server)

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Change describes a change that an AMQP client can also make. It returns "" for any other change.
+// Change returns the audit event for c if AMQP clients can make that kind of change, and "" otherwise.
 func Change(c *topology.Change) (what string, attrs []any) {
 	switch c.Kind {
 	case topology.QueueAdded:
@@ -35,7 +35,7 @@ func Change(c *topology.Change) (what string, attrs []any) {
 	return "", nil
 }
 
-// Command describes a command that only operators can issue.
+// Command returns the audit event for a command that only operators can issue.
 func Command(c topology.Command) (what string, attrs []any) {
 	switch c := c.(type) {
 	case topology.DeclareVHost:

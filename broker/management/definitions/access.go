@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/spec"
 )
 
-// user imports a user with its limits, or neither.
+// user imports a user together with the user's limits. If either is invalid, neither is imported.
 func (i *importer) user(ctx context.Context, e entry) error {
 	name, err := e.Strings("name")
 	if err != nil {
@@ -61,7 +61,7 @@ func (i *importer) user(ctx context.Context, e entry) error {
 // saltedHashBytes is the size of a password hash, including its 4-byte salt.
 var saltedHashBytes = map[string]int{auth.MD5: 4 + md5.Size, auth.SHA256: 4 + sha256.Size, auth.SHA512: 4 + sha512.Size}
 
-// normalizeUser rewrites the forms that only definitions files have into those of PUT /api/users.
+// normalizeUser converts a user entry from the formats found in definitions files to that of PUT /api/users.
 func (i *importer) normalizeUser(f spec.Object) {
 	f["limits"] = asLimits(f["limits"])
 	switch hash := f["password_hash"].(type) {
@@ -71,7 +71,7 @@ func (i *importer) normalizeUser(f spec.Object) {
 		f["password_hash"] = strings.Join(strings.Fields(hash), "")
 	}
 	if f["password_hash"] == "" && !slices.Contains([]string{auth.SHA256, auth.SHA512, auth.MD5, auth.PBKDF2}, f.String("hashing_algorithm")) {
-		delete(f, "hashing_algorithm") // without a password it does not matter
+		delete(f, "hashing_algorithm") // irrelevant without a password
 	}
 	if f["hashing_algorithm"] == nil || f["hashing_algorithm"] == "undefined" {
 		f["hashing_algorithm"] = i.file.defaultHashing()
@@ -85,7 +85,7 @@ func userRemedy(reason, detail string) string {
 		return reason + ": " + detail
 	case reason == "tags_not_present":
 		return reason + `: add "tags": []`
-	case strings.HasPrefix(reason, "{not_base64"): // the value may be a plain password, so it is not repeated
+	case strings.HasPrefix(reason, "{not_base64"): // omit the value, which may be a plaintext password
 		return `not_base64: password_hash must be Base64; use "password" for a plain password`
 	case strings.HasPrefix(reason, "unknown hashing algorithm"):
 		return reason + `; replace password_hash with "password", or create the user with add_user and remove it from the file`
@@ -105,7 +105,7 @@ func sameUser(old, u *auth.User, f spec.Object) bool {
 	return bytes.Equal(old.PasswordHash, u.PasswordHash)
 }
 
-// permissionEntries returns the file's top-level permissions, plus any inside user entries that are not overridden.
+// permissionEntries returns the file's top-level permissions and, unless overridden, those nested in user entries.
 func (i *importer) permissionEntries() []entry {
 	entries := i.entries("permissions")
 	listed := make(map[[2]string]bool, len(entries))

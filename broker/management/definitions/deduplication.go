@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// legacy reports whether a queue or exchange is to be declared by the rules from before level 3.
+// legacy reports whether a queue or exchange must be declared under the rules that applied before level 3.
 func (i *importer) legacy(e entry) (bool, error) {
 	legacy, reason := e.Bool("legacy_arguments")
 	if !legacy {
@@ -23,8 +23,8 @@ func (i *importer) legacy(e entry) (bool, error) {
 	return at >= level.Fourth, nil
 }
 
-// warnOfDeduplication reports what the deduplication argument of an imported queue does. The file may come from a
-// broker in which that argument had another effect, or none.
+// warnOfDeduplication adds a warning that explains the effect of an imported queue's deduplication argument. On the broker
+// that exported the file, the argument may have had a different effect, or none.
 func (i *importer) warnOfDeduplication(e entry, vhost, name string, created bool) {
 	var warning string
 	i.cfg.Topology.View(func(t *topology.Topology) {

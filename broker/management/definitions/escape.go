@@ -24,8 +24,8 @@ func escape(s string) string {
 	return b.String()
 }
 
-// EscapeNames prepares an entry for JSON. If some of its fields are not UTF-8, it returns a copy that repeats them
-// percent-encoded in the field "escaped".
+// EscapeNames prepares an entry for JSON encoding. If any fields are not valid UTF-8, it returns a copy of the entry with an
+// extra field, "escaped", that holds their percent-encoded values.
 func EscapeNames(entry map[string]any) map[string]any {
 	escaped := make(map[string]any)
 	for key, v := range entry {

@@ -33,7 +33,7 @@ func ToUTF8(file []byte) ([]byte, error) {
 	if json.Valid(text) {
 		return text, nil
 	}
-	// The appended space moves the offset of a truncated file past its last byte.
+	// Append a space so that the error offset for a truncated file points past the last byte.
 	err := json.Unmarshal(append(slices.Clip(text), ' '), new(json.RawMessage))
 	syntax, ok := errors.AsType[*json.SyntaxError](err)
 	switch {
@@ -85,14 +85,14 @@ func parseDefinitions(file []byte) (definitionsFile, error) {
 		return definitionsFile{}, spec.InvalidError("failed_to_parse_json: a definitions file must contain one JSON object")
 	}
 	d := definitionsFile{Object: f}
-	// Unlike the HTTP API, rabbitmqctl names no product, and gives each vhost its limits.
+	// Unlike an HTTP API export, a rabbitmqctl export has no product name and includes limits in each vhost entry.
 	vhosts, _ := d.list("vhosts")
 	d.fromCtl = f["rabbitmq_version"] != nil && f["product_name"] == nil && len(vhosts) > 0 &&
 		!slices.ContainsFunc(vhosts, func(v any) bool { return spec.ObjectOf(v)["limits"] == nil })
 	return d, nil
 }
 
-// list returns a category. A missing category, null and {} are empty lists.
+// list returns the entries of a category. A missing category, null and {} are treated as empty lists.
 func (d definitionsFile) list(category string) (list []any, ok bool) {
 	switch v := d.Object[category].(type) {
 	case nil:
@@ -107,21 +107,21 @@ func (d definitionsFile) list(category string) (list []any, ok bool) {
 
 var md5Versions = regexp.MustCompile(`^3\.[0-5]\.`)
 
-// defaultHashing returns the algorithm of password hashes that name none, or "" for the configured one.
+// defaultHashing returns the algorithm to assume for hashes that do not specify one, or "" for the configured default.
 func (d definitionsFile) defaultHashing() string {
 	for _, version := range []string{d.String("rabbitmq_version"), d.String("rabbit_version")} {
 		switch {
 		case md5Versions.MatchString(version):
 			return auth.MD5
-		case version == "3.6.0": // its exports omit the algorithm
+		case version == "3.6.0": // 3.6.0 exports omit the algorithm
 			return auth.SHA256
 		}
 	}
 	return ""
 }
 
-// asObject converts the forms in which RabbitMQ exports an Erlang property list to an object:
-// an empty list, a list of [key, value] pairs, and a list of objects. It returns other values unchanged.
+// asObject converts an exported Erlang property list to an object. RabbitMQ exports one as an empty list, a list of [key,
+// value] pairs, or a list of objects. Other values are returned unchanged.
 func asObject(v any) any {
 	list, ok := v.([]any)
 	if !ok {
@@ -164,7 +164,7 @@ var entryFields = map[string]string{
 	"bindings":          "source vhost destination destination_type routing_key arguments properties_key typed_arguments reorder",
 }
 
-// warnOfUnknownFields reports the fields of an entry that are ignored, which usually means that they are misspelled.
+// warnOfUnknownFields warns about an entry's unknown fields, which are ignored and are usually typos.
 func (i *importer) warnOfUnknownFields(e entry) {
 	known := strings.Fields(entryFields[e.category])
 	for _, key := range slices.Sorted(maps.Keys(e.Object)) {
@@ -174,7 +174,7 @@ func (i *importer) warnOfUnknownFields(e entry) {
 	}
 }
 
-// warnOfUnread reports lists that the import does not read, and a file that has no definitions.
+// warnOfUnread warns about lists that the import ignores. It also warns if the file contains no definitions.
 func (i *importer) warnOfUnread() {
 	empty := true
 	for _, key := range slices.Sorted(maps.Keys(i.file.Object)) {
@@ -183,7 +183,7 @@ func (i *importer) warnOfUnread() {
 		known := ofCluster || slices.Contains(vhostCategories, key)
 		empty = empty && !known
 		switch {
-		case len(list) == 0 || key == "limits": // a single-vhost export repeats its limits parameter there
+		case len(list) == 0 || key == "limits": // a single-vhost export duplicates its limits parameter under this key
 		case !known:
 			i.warn(entry{category: key, index: -1}, "ignored: it is not a section of a definitions file")
 		case ofCluster && i.cfg.VHost != "":

@@ -49,8 +49,8 @@ type Config struct {
 	// Audit is called for each change, possibly concurrently.
 	Audit func(event string, attrs ...any)
 
-	User         string // is recorded as the creator of new queues
-	VHost        string // the target of a single-vhost import; "" if each entry names its own
+	User         string // recorded as the creator of new queues
+	VHost        string // target of a single-vhost import; "" if each entry specifies its vhost
 	KeepExisting bool   // leaves all existing objects unchanged
 	PauseLinks   bool   // stores new and changed shovels and federation upstreams as paused
 	ServerNamed  bool   // imports server-named queues, which are otherwise ignored
@@ -93,11 +93,10 @@ type importStep struct {
 
 // Import merges a definitions file into the cluster, or into one virtual host. It is safe to repeat.
 //
-// Users, virtual hosts, permissions, policies and parameters are overwritten unless cfg.KeepExisting is
-// set. Existing queues, exchanges and bindings are never changed, except for the order of bindings with the field
-// "reorder". An entry that cannot be imported is
-// added to the report, and the import continues and finally returns an *ImportError. A file that cannot
-// be parsed yields a spec.InvalidError. Any other error is the cluster's, and has stopped the import.
+// Users, virtual hosts, permissions, policies and parameters are overwritten unless cfg.KeepExisting is set. Existing queues,
+// exchanges and bindings are never changed, except that bindings with the field "reorder" are reordered. If an entry cannot
+// be imported, Import adds it to the report, continues, and returns an *ImportError at the end. A file that cannot be parsed
+// yields a spec.InvalidError. Any other error comes from the cluster and stops the import.
 func Import(ctx context.Context, cfg Config, file []byte) (ImportReport, error) {
 	i := &importer{cfg: cfg, failed: make(map[objectID]bool), rings: make(map[objectID][]topology.Binding), report: ImportReport{Entries: make(map[string]int)}}
 	err := i.importFile(ctx, file)
@@ -141,7 +140,7 @@ func (i *importer) importFile(ctx context.Context, text []byte) (err error) {
 	return nil
 }
 
-// run imports the entries of a step, and returns the first error that is not the fault of an entry.
+// run imports the entries of a step. It returns the first error that was not caused by an invalid entry.
 func (i *importer) run(ctx context.Context, step importStep) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -166,7 +165,7 @@ func (i *importer) run(ctx context.Context, step importStep) error {
 	return context.Cause(ctx)
 }
 
-// skipped is the reason for leaving out an entry that has no use here. It is not a failure.
+// skipped is the reason for ignoring an entry that Warren does not need. It is not a failure.
 type skipped string
 
 func (s skipped) Error() string { return string(s) }
@@ -206,7 +205,7 @@ func (i *importer) keeps(exists bool) bool {
 	return true
 }
 
-// entries returns the entries of a category that are to be imported, and reports the others.
+// entries returns the entries to import from a category, and adds the remaining entries to the report.
 func (i *importer) entries(category string) []entry {
 	if i.cfg.VHost != "" && slices.Contains(clusterCategories, category) {
 		return nil
@@ -293,7 +292,7 @@ func (i *importer) requireVHost(e entry) (string, error) {
 	}
 }
 
-// declare creates a queue, an exchange or a binding, and audits it.
+// declare creates a queue, an exchange or a binding, and records the change in the audit log.
 func (i *importer) declare(ctx context.Context, c topology.Command) error {
 	result, err := i.cfg.Topology.Apply(ctx, c)
 	change := result.Main()
@@ -303,7 +302,7 @@ func (i *importer) declare(ctx context.Context, c topology.Command) error {
 	return err
 }
 
-// change applies an operator command, and audits it if it changed anything.
+// change applies an operator command and records any resulting change in the audit log.
 func (i *importer) change(ctx context.Context, c topology.Command) error {
 	result, err := i.cfg.Topology.Apply(ctx, c)
 	if len(result.Changes) > 0 {

@@ -15,7 +15,7 @@ import (
 
 // Round trips through the export, and real RabbitMQ files, are tested in package management.
 
-// store is a cluster with the default virtual host, which forgets the users that it is given.
+// store is a fake cluster with the default virtual host. It discards imported users.
 type store struct {
 	Users // panics on the methods that these tests must not reach
 
@@ -57,7 +57,7 @@ func importInto(t *testing.T, vhost, file string) ImportReport {
 	return report
 }
 
-// wantNotes checks that each note contains the wanted text at the same position.
+// wantNotes checks that notes[i] contains want[i] for each i.
 func wantNotes(t *testing.T, notes []ImportNote, want ...string) {
 	t.Helper()
 	if !slices.EqualFunc(notes, want, func(n ImportNote, text string) bool { return strings.Contains(n.String(), text) }) {

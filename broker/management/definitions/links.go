@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// deferLink postpones a shovel or federation upstream until the queues, exchanges and bindings exist. It starts as
-// soon as it is stored, and would otherwise declare its queues with other arguments or drop unroutable messages.
+// deferLink postpones a shovel or federation upstream until the queues, exchanges and bindings exist. A link starts as soon
+// as it is stored, and would otherwise declare queues with the wrong arguments or drop unroutable messages.
 func (i *importer) deferLink(e entry) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 
 const mqttQueuePrefix = "mqtt-subscription-"
 
-// OrderGroup returns a name that is shared by bindings whose order of creation matters, and "" for all others.
-// That order assigns the keys of a consistent-hash exchange, and the newest binding of an MQTT filter has its options.
+// OrderGroup returns a key shared by bindings whose relative creation order matters, or "" if b's order is irrelevant. The
+// order determines how a consistent-hash exchange distributes keys. For an MQTT filter, the newest binding holds the options.
 func OrderGroup(t *topology.Topology, b *topology.Binding) string {
 	switch x := t.Exchange(b.VHost, b.Source); {
 	case x != nil && x.RoutingType() == topology.ConsistentHash:
@@ -63,7 +63,7 @@ func (i *importer) ringEntries() (entries []entry) {
 	return entries
 }
 
-// reorder gives the marked bindings of an exchange the order that they have in the file.
+// reorder puts an exchange's bindings that have the field "reorder" into file order.
 func (i *importer) reorder(ctx context.Context, e entry) (err error) {
 	id := objectID{e.category, e.String("vhost"), e.String("name")}
 	c := topology.OrderBindings{VHost: id.vhost, Bindings: i.rings[id]}

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// vhost imports a vhost. Files have its properties in the entry, in its metadata, or in both.
+// vhost imports a vhost. Its properties may be at the top level of the entry, under "metadata", or both.
 func (i *importer) vhost(ctx context.Context, e entry) error {
 	name, err := e.Strings("name")
 	if err != nil {
@@ -45,7 +45,7 @@ func (i *importer) vhost(ctx context.Context, e entry) error {
 	if err := i.change(ctx, command); err != nil {
 		return err
 	}
-	limits := asLimits(e.Object["limits"]) // exports repeat them among the parameters
+	limits := asLimits(e.Object["limits"]) // exports also list the limits as parameters
 	if object, ok := limits.(map[string]any); limits == nil || limits == "undefined" || (ok && len(object) == 0) {
 		return nil
 	}

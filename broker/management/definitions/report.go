@@ -24,7 +24,7 @@ type ImportReport struct {
 	// Failed are the entries that could not be imported.
 	Failed      []ImportNote `json:"failed"`
 	FailedCount int          `json:"failed_count"`
-	// Skipped are the entries that have no use here, such as duplicates and bindings of exclusive queues.
+	// Skipped lists the entries that Warren does not need, such as duplicates and bindings of exclusive queues.
 	Skipped      []ImportNote `json:"skipped"`
 	SkippedCount int          `json:"skipped_count"`
 	// Warnings are about entries that RabbitMQ ignores too, or that are stored and have no effect.
@@ -37,8 +37,8 @@ type ImportReport struct {
 	Unchanged int `json:"-"`
 	// Entries counts the entries of the file by category.
 	Entries map[string]int `json:"-"`
-	// LostRestriction is set if a limit, an operator policy or a topic permission failed. The
-	// permissions that it restricts were withheld, but only those in the same file.
+	// LostRestriction is set if a limit, an operator policy or a topic permission failed to import. The affected permissions
+	// in the same file were then not imported. Permissions from other sources remain.
 	LostRestriction bool `json:"-"`
 }
 

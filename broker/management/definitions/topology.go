@@ -17,7 +17,7 @@ const (
 	federationLinkPrefix = "federation: "
 )
 
-// reserved reports whether only the broker may give a name. RabbitMQ does not import such objects either.
+// reserved reports whether name is reserved for the broker. RabbitMQ does not import such objects either.
 func reserved(name string) bool { return name == "" || strings.HasPrefix(name, "amq.") }
 
 // ignoresQueue reports whether a queue is left out because of its name.
@@ -25,13 +25,12 @@ func (i *importer) ignoresQueue(name string) bool {
 	return reserved(name) && !(i.cfg.ServerNamed && serverNamed(name))
 }
 
-// serverNamed reports whether a name has the form that topology.ServerName gives it: a prefix, a hyphen and 22 random
-// characters.
+// serverNamed reports whether name looks like a result of topology.ServerName: a prefix, a hyphen and 22 random characters.
 func serverNamed(name string) bool {
 	return len(name) > 23 && name[len(name)-23] == '-' && !topology.IsReplyQueue(name)
 }
 
-// durable returns the flag of a queue or an exchange. In a definitions file it defaults to true.
+// durable returns the durable flag of a queue or exchange, which defaults to true in a definitions file.
 func (e entry) durable() bool {
 	durable, _ := e.Bool("durable")
 	return durable || e.Object["durable"] == nil
@@ -59,7 +58,7 @@ func (e entry) takeArguments() (topology.Arguments, error) {
 	return nil, spec.Invalid("typed_arguments must be an object")
 }
 
-// declaration returns what queue and exchange entries have in common.
+// declaration returns the fields that queue and exchange entries have in common.
 func (i *importer) declaration(e entry) (vhost, name string, arguments topology.Arguments, err error) {
 	if vhost, err = i.requireVHost(e); err != nil {
 		return "", "", nil, err
@@ -72,7 +71,7 @@ func (i *importer) declaration(e entry) (vhost, name string, arguments topology.
 	return vhost, text[0], arguments, err
 }
 
-// warnOfDifference reports an existing queue or exchange that is not what the file defines.
+// warnOfDifference warns that an existing queue or exchange differs from its definition in the file.
 func (i *importer) warnOfDifference(e entry, difference error) {
 	if difference != nil {
 		i.warn(e, "it already exists with different properties and is left unchanged: "+difference.Error())
@@ -112,8 +111,8 @@ func (i *importer) exchange(ctx context.Context, e entry) error {
 	return i.declare(ctx, topology.DeclareExchange{Exchange: x, Legacy: legacy})
 }
 
-// queues returns the queue entries, after finding the vhosts whose limit they would exceed.
-// As in RabbitMQ, such a vhost gets none of its new queues.
+// queues returns the queue entries, and records the vhosts whose queue limit the import would exceed. As in RabbitMQ, no new
+// queues are imported into those vhosts.
 func (i *importer) queues() []entry {
 	entries := i.entries("queues")
 	i.full = make(map[string]string)
@@ -139,7 +138,7 @@ func (i *importer) queues() []entry {
 	return entries
 }
 
-// queueTypeName converts the Erlang module that some versions export as a queue type to its name.
+// queueTypeName converts an Erlang module name, which some RabbitMQ versions export, to a queue type name.
 func queueTypeName(v any) any {
 	if text, ok := v.(string); ok {
 		return topology.QueueTypeName(text)
@@ -172,7 +171,7 @@ func (i *importer) queue(ctx context.Context, e entry) error {
 		t.Complete(&q)
 	})
 	exported := queueTypeName(e.Object["type"])
-	if !typed && exported == "classic" && q.Type() != exported { // it is older than the vhost's default type
+	if !typed && exported == "classic" && q.Type() != exported { // the queue predates the vhost's default queue type
 		q.Arguments[typeArgument] = exported
 	}
 	switch {
@@ -270,7 +269,7 @@ func (i *importer) binding(ctx context.Context, e entry) error {
 	return i.declare(ctx, topology.Bind{Binding: b})
 }
 
-// declareEventExchange creates the source of a binding. A node imports its definitions before it starts its plugins.
+// declareEventExchange creates the event exchange for a binding, because definitions are imported before plugins start.
 func (i *importer) declareEventExchange(ctx context.Context, e entry, vhost string) (err error) {
 	i.cfg.Topology.View(func(t *topology.Topology) { err = t.RequireLevel(level.Third, "the event exchange") })
 	if err != nil {

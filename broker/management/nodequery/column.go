@@ -10,16 +10,16 @@ import (
 
 // Column is one statistic of all queues in the cluster. It is not modified once it has been returned.
 type Column struct {
-	Values map[queue.ID]float64 // omits 0, and queues whose leader did not respond
+	Values map[queue.ID]float64 // omits zero values and queues whose leader did not respond
 	resume map[string]cursor    // by node; nil when nothing is left to read
 }
 
 // Partial reports whether the context ended before all head messages were read.
 func (c Column) Partial() bool { return c.resume != nil }
 
-// Column collects a statistic that LookupColumn knows. For HeadColumn, nodes read only messages of the given
-// vhosts, in rounds of limited duration. If ctx ends, Column returns its error and the result of the completed
-// rounds. Pass a Partial result as from to continue it, and the zero Column otherwise.
+// Column collects the named statistic (see LookupColumn). For HeadColumn, nodes read messages only in the given vhosts, in
+// time-limited rounds. If ctx is done, Column returns ctx.Err() and the result of the completed rounds. To continue a Partial
+// result, pass it as the "from" argument. Otherwise pass the zero Column.
 func (c Client) Column(ctx context.Context, name string, vhosts []string, ranges stats.Ranges, from Column) (Column, error) {
 	result := Column{Values: make(map[queue.ID]float64), resume: from.resume}
 	maps.Copy(result.Values, from.Values)

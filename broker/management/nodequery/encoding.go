@@ -33,7 +33,7 @@ type wireSelection struct {
 	VHosts  []string
 }
 
-// cursor asks a node for the head messages that it did not have time to read.
+// cursor tells a node which head messages are left to read from the previous round.
 type cursor struct {
 	Rest   bool                  // read only the queues in Again
 	Again  map[uint64][]queue.ID // by group

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// The encoded types of the first release. They must not change.
+// These are the wire types of the first release. They must not change.
 type (
 	releasedRequest struct {
 		About, Name, Tell, Value string
@@ -114,7 +114,7 @@ func TestColumnIsServedToAnOlderNode(t *testing.T) {
 	equal(t, rest.Values[1], releasedValues{[]uint64{8}, []float64{80}})
 }
 
-// A node of an earlier release lists queues in Again both for unread head messages and for averages that will change.
+// Older nodes use the Again field for two kinds of queues: those with unread head messages and those with changing averages.
 func TestColumnIsReadFromAnOlderNode(t *testing.T) {
 	c := Client{Logger: slog.Default(), Broadcast: func(_ context.Context, raw []byte) [][]byte {
 		changes, values := releasedChanges{Whole: true, Position: 99, Again: []queue.ID{8}}, releasedValues{[]uint64{7}, []float64{70}}

@@ -1,9 +1,9 @@
-// Package nodequery sends one management query to all nodes of the cluster, and responds to such queries.
-// Each node responds for the queues that it leads and the clients that are connected to it.
+// Package nodequery sends management queries to all nodes of the cluster, and responds to such queries. Each node responds
+// for the queues that it leads and the clients that are connected to it.
 //
-// The package knows no HTTP and no transport. Statistics travel as gob. Connections, channels and
-// other objects travel as the JSON that the HTTP API returns, so a new field in one of them needs no
-// change here. Nodes of different versions query each other during an upgrade: see encoding.go.
+// The package is independent of HTTP and of the transport. Statistics are encoded with gob. Connections, channels and other
+// objects are sent as the JSON that the HTTP API returns, so adding a field to them needs no change here. Nodes of different
+// versions query each other during an upgrade: see encoding.go.
 package nodequery
 
 import (
@@ -23,25 +23,25 @@ type Kind string
 const (
 	Queues      Kind = "queues"     // statistics of Request.Queues
 	AllQueues   Kind = "all queues" // statistics of all queues that were ever used
-	column      Kind = "column"     // the statistic Name of all queues; see Client.Column
+	column      Kind = "column"     // one statistic, Request.Name, for all queues; see Client.Column
 	Totals      Kind = "totals"
-	Exchanges   Kind = "exchanges"   // in the vhost Name, or in all vhosts
-	Connections Kind = "connections" // the connection Name, or all
-	Owners      Kind = "owners"      // the connections Request.Owners
-	Channels    Kind = "channels"    // on the connection Name, or on all connections
-	Sessions    Kind = "sessions"    // of the AMQP 1.0 connection Name
-	Consumers   Kind = "consumers"   // in the vhost Name, or in all vhosts
+	Exchanges   Kind = "exchanges"   // Request.Name optionally selects a vhost
+	Connections Kind = "connections" // Request.Name optionally selects a connection
+	Owners      Kind = "owners"      // the connections listed in Request.Owners
+	Channels    Kind = "channels"    // Request.Name optionally selects a connection
+	Sessions    Kind = "sessions"    // Request.Name selects an AMQP 1.0 connection
+	Consumers   Kind = "consumers"   // Request.Name optionally selects a vhost
 	Memory      Kind = "memory"
 	Node        Kind = "node"
 	ClusterView Kind = "sight"
 	Audit       Kind = "audit"
-	Stuck       Kind = "stuck"   // clients of the user Name, or all, and at most Limit queues of VHosts
+	Stuck       Kind = "stuck"   // stuck clients (Name optionally selects a user) and up to Limit queues in VHosts
 	Workers     Kind = "workers" // shovels and federation links
 	Rebalance   Kind = "leaders, where they shall be"
-	ResetStats  Kind = "figures, sampled anew" // of the node Name, or all
+	ResetStats  Kind = "figures, sampled anew" // Request.Name optionally selects a node
 	Tracing     Kind = "tracing"               // sets tracing of VHosts[0] to Value, on the node Name or on all
 
-	// Only the node Name responds to these.
+	// Only the node given in Request.Name responds to the following kinds.
 	Log            Kind = "log" // the newest Lines lines, skipping the first After lines
 	AdminCommand   Kind = "order"
 	Attempts       Kind = "attempts" // login attempts by protocol
@@ -57,7 +57,7 @@ type Request struct {
 
 	Queues     []queue.ID
 	Heads      bool // also read the timestamp of each queue's first message
-	Publishers bool // also count the publishers of the first of Queues
+	Publishers bool // also count the publishers to Queues[0]
 
 	VHosts         []string
 	Limit          int
@@ -65,7 +65,7 @@ type Request struct {
 	After          uint64
 	Lines          int
 	Command, Value string            // an admin command and its argument
-	Leaders        map[uint64]string // by group: the node that a rebalance has assigned it to
+	Leaders        map[uint64]string // maps each group to the leader chosen by a rebalance
 
 	resume map[string]cursor // by node
 }
@@ -81,7 +81,7 @@ type Response struct {
 	JSON       [][]byte // one object each; see Collect
 
 	Column columnStatus            // see Client.Column
-	Values map[uint64]columnValues // of that column, by group
+	Values map[uint64]columnValues // the requested column's values, by group
 }
 
 // Client sends requests.
@@ -95,7 +95,7 @@ type Client struct {
 // Query sends a request to all nodes and returns the responses that arrived.
 func (c Client) Query(ctx context.Context, req Request) (responses []Response) {
 	for _, raw := range c.Broadcast(ctx, encodeRequest(&req)) {
-		if len(raw) == 0 { // the request is for another node, or the node's version does not know it
+		if len(raw) == 0 { // the request is for another node, or unsupported by the responder's version
 			continue
 		}
 		var resp Response
@@ -127,7 +127,7 @@ func Collect[T any](ctx context.Context, c Client, req Request) []T {
 // Responding returns the set of nodes that currently respond to queries.
 func (c Client) Responding(ctx context.Context) map[string]bool {
 	nodes := make(map[string]bool)
-	for _, resp := range c.Query(ctx, Request{Kind: column}) { // without a Name, it costs nothing
+	for _, resp := range c.Query(ctx, Request{Kind: column}) { // a column query without a Name does no work
 		nodes[resp.Node] = true
 	}
 	return nodes

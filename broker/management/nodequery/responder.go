@@ -21,12 +21,12 @@ type Observer interface {
 	Forget(ctx context.Context)
 }
 
-// Responder serves the requests of all nodes' Clients on one node.
+// Responder runs on each node and answers requests from any node's Client.
 type Responder struct {
 	Node       string
 	Observer   Observer
 	Publishers func(queue.ID) int // counts the channels that have published to a queue
-	// Objects serves the kinds that the Observer does not, and returns Response.JSON. ok is false for an unknown kind.
+	// Objects returns Response.JSON for the request kinds that Observer does not handle. ok is false for an unknown kind.
 	Objects func(ctx context.Context, req *Request) (objects [][]byte, ok bool)
 	Logger  *slog.Logger
 }

@@ -85,7 +85,7 @@ func where(inMemory bool, of statistic) statistic {
 	}
 }
 
-// since maps a time to a negative number, so that it sorts before the 0 of queues that have none.
+// since maps a time to a negative sort key, so that it sorts before queues without a timestamp, whose key is 0.
 func since(at time.Time) float64 {
 	const end = 1 << 52 // milliseconds; exactly representable as a float64
 	if at.IsZero() {

@@ -5,7 +5,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// LinkWarnings returns a warning if x is a shovel or federation upstream that the cluster's level does not run.
+// LinkWarnings returns a warning if x is a shovel or federation upstream that cannot run at the cluster's level.
 func LinkWarnings(t *topology.Topology, x topology.Parameter) []string {
 	if !topology.IsLink(x.Component) || t.RequireLinks() == nil {
 		return nil

@@ -1,9 +1,8 @@
-// Package spec parses and validates the JSON descriptions of users, virtual hosts, queues, exchanges,
-// bindings, policies and parameters. The HTTP API and the definitions import share it, so both accept
-// the same input.
+// Package spec parses and validates the JSON descriptions of users, virtual hosts, queues, exchanges, bindings, policies and
+// parameters. The HTTP API and the definitions import share it, so both accept the same input.
 //
-// It does no I/O. A reason result is empty for valid input, and otherwise is the error text for the
-// client, which is RabbitMQ's where clients depend on it.
+// It does no I/O. A result named "reason" is empty for valid input, and otherwise holds the error text for the client. The
+// text matches RabbitMQ's wherever clients depend on it.
 package spec
 
 import (
@@ -145,7 +144,7 @@ func Format(value any) string {
 	return string(b)
 }
 
-// maxQuotedBytes limits the input that a message repeats.
+// maxQuotedBytes limits how much input is quoted in an error message.
 const maxQuotedBytes = 1000
 
 // Truncate shortens a name or a reason, which can quote input of any length.

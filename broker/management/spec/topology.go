@@ -40,7 +40,7 @@ func VHost(name string, f Object, old topology.VHost) (v topology.VHost, reason 
 	default:
 		return v, "tags should be a list or a string, actually was " + policy.Term(tags)
 	}
-	for _, key := range []string{"defaultqueuetype", "default_queue_type"} { // RabbitMQ 3.11 uses the first
+	for _, key := range []string{"defaultqueuetype", "default_queue_type"} { // RabbitMQ 3.11 uses the first spelling
 		if kind := f[key]; kind != nil && kind != "undefined" {
 			text, ok := kind.(string)
 			text = topology.QueueTypeName(text)
@@ -107,7 +107,7 @@ func Binding(b topology.Binding, f Object) (topology.Binding, string) {
 	return b, reason
 }
 
-// arguments returns the arguments of a declaration. Older clients send an empty list for none.
+// arguments returns the arguments of a declaration. Older clients send an empty list to mean no arguments.
 func (f Object) arguments() (topology.Arguments, string) {
 	switch v := f["arguments"].(type) {
 	case nil:

@@ -76,7 +76,7 @@ func setPassword(f Object, hashing string, u *auth.User) (reason string) {
 	case hasPassword:
 		password, ok := f["password"].(string)
 		if !ok {
-			return "password must be a string" // the value is not repeated, because imports log this text
+			return "password must be a string" // omit the value, because imports log this text
 		}
 		u.PasswordHash, u.HashingAlgorithm = auth.NewPasswordHash(hashing, password), hashing
 	case hasHash:
@@ -101,7 +101,7 @@ type Grants struct {
 	Permissions []auth.Permission
 }
 
-// UserGrants parses the "limits" field and, unless the user exists, the "permissions" field, which is keyed by virtual host.
+// UserGrants parses the "limits" field. For a new user, it also parses "permissions", which is keyed by virtual host.
 func UserGrants(user string, exists bool, f Object, hasVHost func(string) bool) (g Grants, err error) {
 	limits, err := f.object("limits")
 	if err != nil {

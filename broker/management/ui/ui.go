@@ -46,7 +46,7 @@ var importMap = regexp.MustCompile(`(?s)<script type="importmap">(.*?)</script>`
 // New returns the Handler. It fails only if the embedded files are invalid.
 func New() (*Handler, error) { return shared() }
 
-// shared compresses the files once, however many nodes a process starts. A Handler is immutable.
+// shared builds one immutable Handler per process, so the files are compressed only once even with several nodes.
 var shared = sync.OnceValues(load)
 
 func load() (*Handler, error) {
@@ -87,7 +87,7 @@ func load() (*Handler, error) {
 	return h, nil
 }
 
-// commentLines matches // comments and JSDoc blocks that have their lines to themselves.
+// commentLines matches // comments and JSDoc blocks that do not share a line with code.
 var commentLines = regexp.MustCompile(`(?m)^[ \t]*(?://.*|/\*\*(?:[^*]|\*+[^*/])*\*+/)$`)
 
 // blankComments empties comment lines, which browsers need not download, and preserves line

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/mqttstate"
 )
 
-// Cluster is one state that several nodes share.
+// Cluster holds a single State shared by several simulated nodes.
 type Cluster struct {
 	Limits      mqttstate.Limits // set it before the first command
 	deleteQueue func(vhost, name string)
@@ -81,24 +81,24 @@ func (s *Store) Apply(_ context.Context, command mqttstate.Command) (mqttstate.R
 	return outcomes[0].Result, outcomes[0].Err
 }
 
-// Sync returns at once, because there is only one copy.
+// Sync returns immediately, because there is only one copy of the state.
 func (s *Store) Sync(context.Context) error { return nil }
 
-// Read calls read with the state.
+// Read passes the state to the callback.
 func (s *Store) Read(read func(*mqttstate.State)) {
 	s.cluster.mu.Lock()
 	defer s.cluster.mu.Unlock()
 	read(s.cluster.state)
 }
 
-// Watch registers a callback for this node's evictions. It is called with the Cluster's lock held.
+// Watch registers a callback for this node's evictions. The callback runs with the Cluster's lock held.
 func (s *Store) Watch(evicted func(mqttstate.Eviction)) {
 	s.Read(func(*mqttstate.State) {
 		s.cluster.watchers[s.process.Node] = append(s.cluster.watchers[s.process.Node], evicted)
 	})
 }
 
-// Await returns when the state meets a condition.
+// Await blocks until the state satisfies condition.
 func (s *Store) Await(ctx context.Context, condition func(*mqttstate.State) bool) error {
 	for {
 		var met bool
@@ -115,7 +115,7 @@ func (s *Store) Await(ctx context.Context, condition func(*mqttstate.State) bool
 	}
 }
 
-// AwaitWills returns when the client has no pending will.
+// AwaitWills blocks until the client has no pending will message.
 func (s *Store) AwaitWills(ctx context.Context, k mqttstate.Key) error {
 	return s.Await(ctx, func(state *mqttstate.State) bool { return !state.HasPendingWill(k) })
 }

@@ -65,7 +65,7 @@ func TestB18Blocked(t *testing.T) {
 			a.set(b, "short", reason)
 			fill(c, 1, "roomy", 0, 1)
 			c.Counts(1, "roomy")
-			go fill(c, 1, "short", 0, 1) // a pipe has no buffer
+			go fill(c, 1, "short", 0, 1) // in a goroutine, because the pipe is unbuffered
 			if m := amqptest.Expect[*wire.ConnectionBlocked](c, 0); m.Reason != reason {
 				t.Errorf("reason %q, want %q", m.Reason, reason)
 			}

@@ -15,8 +15,7 @@ import (
 // burst is how many messages an allocation test handles in one run.
 const burst = 16 * confirmEvery
 
-// checkAllocations fails if f allocates for each message. Allocations for each read, write or batch stay far below
-// the limit.
+// checkAllocations fails if f allocates once per message. Allocations per read, write or batch stay far below the threshold.
 func checkAllocations(t *testing.T, f func()) {
 	t.Helper()
 	n := testing.AllocsPerRun(10, f)

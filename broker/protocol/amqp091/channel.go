@@ -40,7 +40,7 @@ type channel struct {
 	outcomes      outcomes
 	subscriptions map[*subscription]struct{} // not released yet
 	cancelled     []*subscription            // canceled by the broker since the last basic.consume
-	failure       error                      // why a queue's leader ended a consumer, if the channel must be closed for it
+	failure       error                      // set if a queue's leader ended a consumer with an error that must close the channel
 }
 
 func newChannel(ctx context.Context, c *conn, id uint16) (ch *channel, err error) {
@@ -62,7 +62,7 @@ func (ch *channel) respond(err error, noWait bool, m wire.Method) error {
 	return err
 }
 
-// frame runs one frame of the channel. Publishes and acknowledgements have fast paths.
+// frame handles one frame received on the channel. Publishes and acknowledgements have fast paths.
 func (ch *channel) frame(ctx context.Context, f wire.Frame) error {
 	if ch.closing {
 		return ch.closingFrame(f)
@@ -162,7 +162,7 @@ func (ch *channel) closingFrame(f wire.Frame) error {
 		ch.c.removeChannel(ch)
 	case wire.KeyChannelClose:
 		ch.send(&wire.ChannelCloseOk{})
-	case wire.KeyChannelOpen: // the number is not free yet
+	case wire.KeyChannelOpen: // the channel number is still in use
 		return causedBy(new(wire.ChannelOpen), protocolError(wire.ChannelError, "second 'channel.open' seen"))
 	}
 	return nil

@@ -13,8 +13,8 @@ import (
 // for the channel's publishes and settlements. If they take longer, because a queue has no leader or is full, this node
 // keeps trying to commit them. If the broker closes the connection meanwhile, which ends ctx, close-ok is not sent.
 
-// close runs the client's channel.close. The wait for close-ok has its own goroutine, so that the
-// connection's other channels continue.
+// close handles the client's channel.close. A separate goroutine waits until close-ok can be sent, so that the connection's
+// other channels are not blocked.
 func (ch *channel) close(ctx context.Context) {
 	c := ch.c
 	bounded, cancel := c.client.CallContext(ctx)
@@ -34,7 +34,7 @@ func (ch *channel) close(ctx context.Context) {
 	})
 }
 
-// fail closes the channel from this side. The reader waits here, so the wait for earlier publishes is short.
+// fail closes the channel from the broker's side. It blocks the reader, so it waits only briefly for earlier publishes.
 func (ch *channel) fail(ctx context.Context, e *wire.Error) {
 	_, m := e.Close(ch.id)
 	ch.closing = true
@@ -50,7 +50,7 @@ func (ch *channel) fail(ctx context.Context, e *wire.Error) {
 	}
 }
 
-// release shuts the channel down, and waits until its queues know that its consumers are gone.
+// release shuts the channel down, and waits until the queues have removed the channel's consumers.
 func (ch *channel) release(ctx context.Context) (released []core.Subscription) {
 	ch.deleteUnusedQueues(ctx)
 	released = ch.shutDown()
@@ -58,8 +58,8 @@ func (ch *channel) release(ctx context.Context) (released []core.Subscription) {
 	return released
 }
 
-// close runs the client's connection.close. It deletes the auto-delete queues that only this
-// connection consumes from, and its exclusive queues, which the client may declare again at once.
+// close handles the client's connection.close. It deletes the connection's exclusive queues and any auto-delete queues with
+// no other consumers, because the client may redeclare them immediately.
 func (c *conn) close(ctx context.Context) {
 	bounded, cancel := c.client.CallContext(ctx)
 	defer cancel()
@@ -98,7 +98,7 @@ func (p pendingCloseOk) finished() bool {
 	}
 }
 
-// start runs f for a channel. With limit goroutines running, it first waits for the oldest.
+// start runs f in a new goroutine. If the goroutine limit is reached, it first waits for the oldest one to finish.
 func (p *pendingCloseOks) start(channel uint16, limit int, f func()) {
 	if len(*p) >= limit {
 		<-(*p)[0].done
@@ -111,7 +111,7 @@ func (p *pendingCloseOks) start(channel uint16, limit int, f func()) {
 	}()
 }
 
-// await waits until the number of a channel is free.
+// await waits until the given channel number can be reused.
 func (p pendingCloseOks) await(channel uint16) {
 	for _, pending := range p {
 		if pending.channel == channel {

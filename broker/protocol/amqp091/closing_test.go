@@ -35,7 +35,7 @@ var closes = map[string]func(c *amqptest.Client){
 	},
 }
 
-// publishSlowly publishes one message to queue q that is committed after the given time.
+// publishSlowly publishes one message to queue "q" and delays its commit by the given duration.
 func publishSlowly(b *coretest.Broker, c *amqptest.Client, commit time.Duration) {
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
 	b.HoldConfirms()
@@ -135,7 +135,7 @@ func TestAForcedCloseReplacesAPendingCloseOk(t *testing.T) {
 	}
 }
 
-// A leader election takes up to 2 s, and a method must not overtake a publish to its queue meanwhile.
+// A queue method must not overtake an earlier publish to that queue, even during a leader election of up to 2 s.
 func TestQueueMethodsWaitForPublishesToTheirQueue(t *testing.T) {
 	methods := []func(queue string) wire.Method{
 		func(q string) wire.Method { return &wire.BasicGet{Queue: q} },

@@ -46,12 +46,12 @@ func (ch *channel) Confirmed(tags []uint64, err error) {
 	}
 }
 
-// confirmWindow turns outcomes into basic.ack and basic.nack. A confirm has
-// "multiple" set only if it covers no tag that is open or was confirmed before, because clients that
-// reorder confirms must not take a nack for an ack. Only the writer uses it.
+// confirmWindow turns outcomes into basic.ack and basic.nack frames. It sets "multiple" only if the confirm would cover no
+// pending or already confirmed tag. Otherwise a client that reorders confirms could mistake a nack for an ack. Only the
+// writer uses a confirmWindow.
 type confirmWindow struct {
 	next  uint64 // every tag below is confirmed
-	ahead []span // confirmed above next; sorted and not adjacent
+	ahead []span // confirmed ranges above w.next; sorted and nonadjacent
 }
 
 // append appends the frames for o.
@@ -86,7 +86,7 @@ func (w *confirmWindow) appendSpan(dst []byte, s span, frame func([]byte, uint64
 	return dst
 }
 
-// insert adds s, which overlaps nothing in ahead.
+// insert adds s, which must not overlap any range in w.ahead.
 func (w *confirmWindow) insert(s span) {
 	i, _ := slices.BinarySearchFunc(w.ahead, s.First, func(t span, first uint64) int { return cmp.Compare(t.First, first) })
 	before := i > 0 && w.ahead[i-1].Last+1 == s.First

@@ -29,13 +29,13 @@ type conn struct {
 	channels    map[uint16]*channel
 	closeOks    pendingCloseOks
 	settling    []*subscription   // subscriptions with unflushed settlements
-	earlier     []settlement      // settlements from before the client changed the outcome
+	earlier     []settlement      // unflushed settlements that were followed by one with a different outcome
 	publication *core.Publication // scratch; nil until the first publish
 	grants      []grant           // scratch
 	spareBody   []byte            // scratch for messages of several frames
 	ended       bool              // all channels are shut down
 
-	interrupted  bool      // the last read was interrupted, so the silence began earlier
+	interrupted  bool      // the last read was interrupted, so silentSince must not be reset
 	silentSince  time.Time // when the reader began to wait
 	rechecked    bool      // the socket was read once more after the heartbeat timeout
 	handshakeEnd time.Time // the deadline until the connection is open
@@ -47,7 +47,7 @@ type conn struct {
 	// Used by any goroutine.
 	cancel     context.CancelFunc // ends whatever the reader waits for
 	written    chan struct{}      // closed when the writer has ended; nil in the handshake
-	brokerEnds atomic.Bool        // the broker closes the connection, through no fault of the client
+	brokerEnds atomic.Bool        // the broker is closing the connection, and the client is not at fault
 	lost       atomic.Bool        // the socket failed before the broker began to close
 	closing    atomic.Int64       // the read deadline once connection.close was sent, in Unix nanoseconds
 }
@@ -119,14 +119,14 @@ func (c *conn) Status() core.Status {
 	return core.Status{Closing: c.closing.Load() != 0, Pending: c.out.responseBytes, Stalled: c.out.full && !c.out.ended}
 }
 
-// closeForShutdown tells the client that the broker stops, and wakes the reader. Any goroutine may call it.
+// closeForShutdown notifies the client of a broker shutdown and wakes the reader. Any goroutine may call it.
 func (c *conn) closeForShutdown() {
 	c.brokerEnds.Store(true)
 	c.sendClose(exception(core.ErrShutdown), c.cfg.ShutdownTimeout)
 	c.Interrupt()
 }
 
-// sendClose sends connection.close as the last frame, unless it was sent before. The client has timeout to respond.
+// sendClose sends connection.close as the last frame, unless already sent. The client must respond within timeout.
 func (c *conn) sendClose(e *wire.Error, timeout time.Duration) {
 	if !c.closing.CompareAndSwap(0, time.Now().Add(timeout).UnixNano()) {
 		return
@@ -138,7 +138,7 @@ func (c *conn) sendClose(e *wire.Error, timeout time.Duration) {
 	c.out.end(wire.AppendMethodFrame(nil, 0, m))
 }
 
-// fail closes a channel because of err, or the connection for a hard error.
+// fail closes the channel with err. If err is a hard error, it closes the whole connection instead.
 func (c *conn) fail(ctx context.Context, channel uint16, err error) {
 	c.confirmBeforeError(ctx)
 	e := exception(err)

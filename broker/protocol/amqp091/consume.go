@@ -189,7 +189,7 @@ func (c *conn) checkConsumers(ctx context.Context) {
 	}
 }
 
-// stop ends a consumer from this side. With notify, the client gets basic.cancel.
+// stop cancels a consumer from the broker's side. If notify is set, it sends basic.cancel to the client.
 func (ch *channel) stop(ctx context.Context, k *consumer, notify bool) {
 	k.Cancel(ctx)
 	ch.out.mu.Lock()
@@ -200,7 +200,7 @@ func (ch *channel) stop(ctx context.Context, k *consumer, notify bool) {
 			switch {
 			case !k.NoAck:
 				unseen = unacked.AppendSeq(unseen, k.waiting[i].Seq)
-			case !ch.out.ended: // the queue no longer has them
+			case !ch.out.ended: // no-ack messages have already left the queue, so send them
 				k.put(&k.waiting[i], now)
 			}
 		}
@@ -216,8 +216,8 @@ func (ch *channel) stop(ctx context.Context, k *consumer, notify bool) {
 	ch.releaseIfDone(&k.subscription)
 }
 
-// releaseCancelled releases the subscriptions that the broker has ended. One with unacknowledged messages is
-// released with its last acknowledgement.
+// releaseCancelled releases the subscriptions that the broker has canceled. A subscription with unacknowledged messages is
+// released later, when the last one is acknowledged.
 func (ch *channel) releaseCancelled() {
 	ch.out.mu.Lock()
 	cancelled := ch.cancelled

@@ -14,27 +14,27 @@ import (
 type consumer struct {
 	*core.Subscriber
 	subscription
-	gated bool // a no-ack consumer that pauses while the global prefetch is used up
+	gated bool // set for a no-ack consumer that must pause when the global prefetch is reached
 
 	// Used only by the writer.
-	written                int64 // bytes that were sent and not given back as credit
-	delivered, redelivered int   // not counted yet
+	written                int64 // bytes sent but not yet refunded as credit
+	delivered, redelivered int   // not yet added to the statistics
 	intercepted            bool  // whether interceptors applied at the first uncounted delivery
 
 	// Guarded by the outbox.
-	pool      *pool             // nil if the global prefetch does not apply: without acknowledgements, for streams and for browsers
-	granted   int               // message credit that the queue's leader has
+	pool      *pool             // nil for no-ack, stream and browse consumers, which do not use the global prefetch
+	granted   int               // message credit currently granted to the queue's leader
 	waiting   []leader.Delivery // arrived before consume-ok or, without a pool, while the channel is paused
 	stopped   bool              // its byte credit is withdrawn
 	started   bool              // consume-ok is sent
-	returning int               // goroutines that are giving unseen messages back
-	refusing  bool              // requeues all deliveries until no credit is left, to keep the order
+	returning int               // number of goroutines requeuing unsent messages
+	refusing  bool              // if set, deliveries are requeued until credit runs out, to preserve order
 	grouped   bool              // its queue has message groups, so a paused channel must not requeue deliveries out of order
 	cancelled bool              // by the broker
 	timedOut  bool              // cancelled because it did not acknowledge in time
 }
 
-// Deliver sends messages to the client as far as the channel's limits allow. The others go back unseen.
+// Deliver sends as many messages to the client as the channel's limits allow. It requeues the rest as undelivered.
 func (k *consumer) Deliver(ds []leader.Delivery) {
 	o := k.ch.out
 	var unseen []queue.Range
@@ -43,7 +43,7 @@ func (k *consumer) Deliver(ds []leader.Delivery) {
 	o.mu.Lock()
 	if o.ended || k.ch.shut {
 		o.mu.Unlock()
-		return // the subscription is being released, which requeues them
+		return // the subscription is being released, which requeues these messages
 	}
 	for i := range ds {
 		switch {
@@ -100,7 +100,7 @@ func (k *consumer) put(d *leader.Delivery, now int64) {
 	ch.out.items = append(ch.out.items, item{to: k, tag: ch.tag, delivery: *d})
 }
 
-// sendWaiting sends the waiting messages. It leaves any that exceed the limits for channel.returnUnseen.
+// sendWaiting sends the buffered deliveries. It returns those that exceed the limits, for channel.returnUnseen.
 func (k *consumer) sendWaiting() (unseen []queue.Range, bytes int64) {
 	if !k.flowing() {
 		return nil, 0
@@ -135,8 +135,8 @@ func (k *consumer) target() int {
 	return k.room()
 }
 
-// topUp grants missing message credit, to k or to another member of its pool. The caller passes the grant on.
-// Nothing is granted while messages are on their way back, because the queue's order depends on that.
+// topUp computes a grant of missing message credit for k or another member of k's pool. The caller sends the grant to the
+// leader. To preserve the queue's order, no credit is granted while messages are being requeued.
 func (k *consumer) topUp() grant {
 	if k.NoAck || k.ended {
 		return grant{}
@@ -157,7 +157,7 @@ func (k *consumer) topUp() grant {
 	return grant{to: k, messages: more}
 }
 
-// credit passes on a grant from topUp, and byte credit for k.
+// credit sends the queue's leader a grant from topUp, along with byte credit for k.
 func (k *consumer) credit(g grant, bytes int64) {
 	messages := 0
 	switch {
@@ -180,8 +180,8 @@ func (k *consumer) Cancelled(reason error) {
 		return
 	}
 	if errors.Is(reason, leader.ErrFilterWithGroups) {
-		// basic.cancel has no reason, and the client must learn that its unacknowledged messages were requeued.
-		// Only the reader may close a channel, and the timer wakes it.
+		// Close the channel, because basic.cancel cannot tell the client that its unacknowledged messages were requeued. Only
+		// the reader may close a channel, so use the timer to wake the reader.
 		ch.failure = protocolError(wire.PreconditionFailed, "%v: queue '%s' now has x-group-key", reason, k.Queue.Name)
 		now := ch.c.clock()
 		ch.c.setAckTimer(now, now)

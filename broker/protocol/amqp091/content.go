@@ -12,7 +12,7 @@ type content struct {
 	publish  wire.BasicPublish
 	header   wire.ContentHeader // borrowed from raw
 	raw      []byte
-	body     []byte // the parts so far, if it has several frames
+	body     []byte // the body received so far, if it spans several frames
 	reserved uint64 // bytes of raw and body that count against AssemblyBytes
 }
 
@@ -30,7 +30,7 @@ const (
 	headerKept = 4 << 10   // largest header buffer that a channel keeps for reuse
 )
 
-// basicPublish names the method in errors about its content.
+// basicPublish is reported as the failing method in errors about content frames.
 var basicPublish wire.Method = (*wire.BasicPublish)(nil)
 
 // unexpected returns the error for a frame that is out of sequence.
@@ -58,7 +58,7 @@ func (ch *channel) publishMethod(payload []byte) error {
 	return nil
 }
 
-// header takes a content header. An oversized message is rejected here, before any of its body is stored.
+// header handles a content header frame. It rejects an oversized message before any of the body is stored.
 func (ch *channel) header(ctx context.Context, payload []byte) error {
 	c := &ch.content
 	if c.state != contentHeader {
@@ -84,7 +84,7 @@ func (ch *channel) header(ctx context.Context, payload []byte) error {
 	return nil
 }
 
-// body takes a body frame. A body that fits into one frame is not copied here.
+// body handles a body frame. A body that fits into one frame is not copied here.
 func (ch *channel) body(ctx context.Context, part []byte) error {
 	c := &ch.content
 	if c.state != contentBody {
@@ -106,7 +106,7 @@ func (ch *channel) body(ctx context.Context, part []byte) error {
 	return ch.complete(ctx, c.body)
 }
 
-// keep adds part to the body. Memory follows the bytes received, not the announced size.
+// keep appends part to the body. The buffer grows with the bytes received, regardless of the announced size.
 func (ch *channel) keep(part []byte) error {
 	c := &ch.content
 	if err := ch.c.client.Reserve(uint64(len(part))); err != nil {

@@ -2,7 +2,7 @@ package amqp091
 
 import "github.com/warrenmq/warren/broker/core"
 
-// mode is how the client has set up a channel.
+// mode holds the channel settings chosen by the client.
 type mode struct {
 	confirms, transactional bool
 	prefetch                int // applies to new consumers; 0: no limit

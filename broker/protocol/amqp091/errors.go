@@ -22,7 +22,7 @@ func exception(err error) *wire.Error {
 	return &wire.Error{Code: uint16(e.Kind), Text: e.Text, Cause: e.Cause}
 }
 
-// causedBy adds the method that caused err.
+// causedBy annotates err with the method that caused it.
 func causedBy(m wire.Method, err error) error {
 	if err == nil {
 		return nil

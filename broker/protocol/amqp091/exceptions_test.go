@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// Each mistake on a fresh channel 1, where queue "q" (bound to amq.topic) exists,
-// closes the channel or the connection with RabbitMQ's code and text.
+// Each client error must close the channel or connection with RabbitMQ's reply code and text. Every case starts with a fresh
+// channel 1 and a queue "q" bound to amq.topic.
 func TestExceptions(t *testing.T) {
 	publish := func(exchange, key string, p wire.Properties) func(*amqptest.Client) {
 		return func(c *amqptest.Client) {

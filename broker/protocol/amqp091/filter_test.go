@@ -66,7 +66,7 @@ func TestFiltersAndBrowsersNeedLevel3(t *testing.T) {
 	}
 }
 
-// Under a global prefetch, a channel gives back the deliveries that exceed it. A browser would not get them again.
+// A channel requeues deliveries that exceed the global prefetch. A browser would never receive those messages again.
 func TestABrowserWithAcknowledgementsRefusesAGlobalPrefetch(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})

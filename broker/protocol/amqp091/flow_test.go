@@ -17,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// flowObserver has the metrics and the log of a listener.
+// flowObserver captures a listener's metrics and log output.
 type flowObserver struct {
 	stats stats.Node
 	mu    sync.Mutex
@@ -40,7 +40,7 @@ func (o *flowObserver) attach(cfg *amqptest.Config) {
 	cfg.Stats, cfg.Logger = &o.stats, slog.New(slog.NewTextHandler(o, nil))
 }
 
-// slowLease is a lease that covers nothing until renewed is closed.
+// slowLease is a lease that is invalid until its renewed channel is closed.
 type slowLease struct {
 	lapsed, renewed chan struct{}
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// frame runs one frame of an open connection, and reports whether the client has closed the connection.
+// frame handles one frame on an open connection, and reports whether the client has closed the connection.
 func (c *conn) frame(ctx context.Context, f wire.Frame) (closed bool, err error) {
 	switch {
 	case f.Type == wire.FrameHeartbeat:
@@ -65,7 +65,7 @@ func (c *conn) openChannel(ctx context.Context, f wire.Frame) error {
 	default:
 		return causedBy(m, protocolError(wire.ChannelError, "expected 'channel.open'"))
 	}
-	if limit := c.client.Info.ChannelMax; len(c.channels) >= int(limit) { // as in RabbitMQ, any numbers may be used
+	if limit := c.client.Info.ChannelMax; len(c.channels) >= int(limit) { // as in RabbitMQ, this limits the count, not the channel numbers
 		return protocolError(wire.NotAllowed, "number of channels opened (%d) has reached the negotiated channel_max (%d)", len(c.channels), limit)
 	}
 	ch, err := newChannel(ctx, c, f.Channel)

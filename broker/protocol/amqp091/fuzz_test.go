@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// alarm is a log handler that flags records that no client input should cause.
+// alarm is a log handler that detects log records that client input must never trigger.
 type alarm struct {
 	slog.Handler
 	rung *atomic.Bool

@@ -14,8 +14,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// handshake takes the connection from the protocol header to connection.open-ok. It runs on the reader alone, with
-// small frames and within the login deadline. If it fails, the client has been told why.
+// handshake runs the connection handshake, from the protocol header to connection.open-ok. It uses only the reader goroutine,
+// and enforces a small frame limit and the login deadline. On failure, it sends the client the reason.
 func (c *conn) handshake(ctx context.Context, socket *listener.Conn, greeting [8]byte) error {
 	if g := wire.ParseGreeting(greeting); g != wire.GreetingAMQP091 {
 		err := c.writeNow([]byte(g.Refusal()))
@@ -131,8 +131,8 @@ func (c *conn) login(ctx context.Context, socket *listener.Conn, m *wire.Connect
 	return errors.Join(fmt.Errorf("login refused: %w", err), c.refuseLogin(ctx, m.Mechanism, notify))
 }
 
-// refuseLogin keeps the connection for LoginPenalty whatever the client does, so that guessing is slow. As with
-// RabbitMQ, a client that understands the refusal gets it at once, because some would time out before the penalty ends.
+// refuseLogin always holds the connection for LoginPenalty, to slow down password guessing. As in RabbitMQ, clients that
+// support failure notifications get one immediately, because some would time out before the penalty ends.
 func (c *conn) refuseLogin(ctx context.Context, mechanism string, notify bool) (err error) {
 	penaltyEnd := time.Now().Add(c.limits.LoginPenalty)
 	if notify {
@@ -148,10 +148,10 @@ func (c *conn) refuseLogin(ctx context.Context, mechanism string, notify bool) (
 	return err
 }
 
-// refusalTimeout is the least time that sending a refusal may take.
+// refusalTimeout is the minimum write timeout for sending a refusal.
 const refusalTimeout = time.Second
 
-// writeRefusal sends connection.close, even if a slow login has used up the handshake's time.
+// writeRefusal sends connection.close, even if the handshake deadline passed during a slow login.
 func (c *conn) writeRefusal(e *wire.Error) error {
 	if earliest := time.Now().Add(refusalTimeout); c.handshakeEnd.Before(earliest) {
 		c.handshakeEnd = earliest

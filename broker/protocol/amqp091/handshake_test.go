@@ -176,7 +176,7 @@ func TestB5RefusedLogin(t *testing.T) {
 	login(func(m *wire.ConnectionStartOk) { m.Response = []byte("guest") }).ExpectClose(502, "SYNTAX_ERROR - response invalid")
 }
 
-// The penalty is not the deadline for sending the refusal, which may be delayed on a busy node.
+// The refusal must still be sent if a busy node delays it beyond the end of the login penalty.
 func TestRefusalIsSentAfterThePenaltyHasPassed(t *testing.T) {
 	_, address := start(t, func(c *amqptest.Config) { c.LoginPenalty = time.Nanosecond })
 	guess(amqptest.Dial(t, address))

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/amqp091/amqptest"
 )
 
-// start runs a listener over a broker in memory.
+// start runs a listener backed by an in-memory broker.
 func start(tb testing.TB, change ...func(*amqptest.Config)) (*coretest.Broker, string) {
 	tb.Helper()
 	b := coretest.New(tb)
@@ -18,7 +18,7 @@ func start(tb testing.TB, change ...func(*amqptest.Config)) (*coretest.Broker, s
 	return b, amqptest.Serve(tb, cfg)
 }
 
-// open is start with one client that has channel 1 open.
+// open is like start, but also connects a client and opens channel 1.
 func open(tb testing.TB, change ...func(*amqptest.Config)) (*coretest.Broker, *amqptest.Client) {
 	tb.Helper()
 	b, address := start(tb, change...)

@@ -17,14 +17,14 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// largeSizes are a body in one frame and a body in two.
+// largeSizes holds two body sizes: one that fits in a single frame and one that needs two frames.
 var largeSizes = []int{64 << 10, 200 << 10}
 
 // checkBodiesAreNotAllocated fails if f, which handles one message, allocates a buffer for its body.
 func checkBodiesAreNotAllocated(t *testing.T, f func()) {
 	t.Helper()
 	const runs, limit = 100, 8 << 10
-	for range 5 { // the connection's buffers grow
+	for range 5 { // warm up the connection's buffers
 		f()
 	}
 	var before, after runtime.MemStats

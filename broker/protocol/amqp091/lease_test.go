@@ -182,7 +182,7 @@ func TestOfflineNodeRefusesRequestsThatNeedCurrentDefinitions(t *testing.T) {
 	}
 }
 
-// Operations that promise nothing about definitions continue without a majority.
+// Operations that do not need up-to-date definitions keep working without a majority.
 func TestAnOfflineNodeStillServesItsQueues(t *testing.T) {
 	b, c, l := openWithLease(t)
 	define(t, b, boundQueue("q")...)
@@ -194,7 +194,7 @@ func TestAnOfflineNodeStillServesItsQueues(t *testing.T) {
 	amqptest.Expect[*wire.BasicGetOk](c, 1)
 }
 
-// partitionLease covers what was received before the node was cut off, and is never renewed.
+// partitionLease is valid only for requests received before the node was partitioned. It is never renewed.
 type partitionLease struct {
 	core.Queues
 	cut atomic.Pointer[time.Time]

@@ -17,8 +17,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// halfCloser is the server's end of a pipe that can be half-closed, as a TCP socket can.
-// A write to a closed pipe fails, which stands for a reset.
+// halfCloser is the server's end of a pipe that supports half-close, like a TCP socket. A failed write to the closed pipe
+// simulates a TCP reset.
 type halfCloser struct{ net.Conn }
 
 func (halfCloser) CloseWrite() error { return nil }
@@ -37,7 +37,7 @@ func withSockets(t *testing.T, f func(t *testing.T, ln *pipeListener, l *core.Br
 	})
 }
 
-// readsMore reports whether the server still takes that many bytes.
+// readsMore reports whether the server still reads the given number of bytes.
 func readsMore(c *amqptest.Client, bytes int) bool {
 	synctest.Wait()
 	c.Conn.SetWriteDeadline(time.Now().Add(time.Millisecond))

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// moverConfirmTimeout bounds how long an error waits for the confirms that precede it. It outlasts a leader election.
+// moverConfirmTimeout limits the wait for earlier confirms before an error is sent. It is longer than a leader election.
 const moverConfirmTimeout = 30 * time.Second
 
 // confirmBeforeError sends the outstanding confirms of a shovel, federation link or migration before an error closes

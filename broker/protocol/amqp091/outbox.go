@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// outbox holds a connection's pending output: responses, deliveries and confirms. Credit limits the deliveries, and
-// the unconfirmed bytes limit the confirms. The reader waits while responses exceed maxResponseBytes.
+// outbox holds a connection's pending output: responses, deliveries and confirms. Deliveries are bounded by credit, and
+// confirms by the limit on unconfirmed bytes. The reader blocks while responses exceed maxResponseBytes.
 type outbox struct {
 	wake chan struct{} // there is work for a waiting writer
 	room chan struct{} // there is room for a waiting reader
@@ -62,7 +62,7 @@ func (o *outbox) abandon() {
 	wait.Signal(o.room)
 }
 
-// put is send for a caller that holds the mutex.
+// put is like send, but the caller must hold the mutex.
 func (o *outbox) put(frames []byte) {
 	if o.ended || len(frames) == 0 {
 		return
@@ -155,7 +155,7 @@ func (o *outbox) take(b *batch, written int) (some bool) {
 	return some
 }
 
-// trim frees the slices that a burst has left.
+// trim frees slices that grew large during a burst.
 func (o *outbox) trim(b *batch) {
 	*b = batch{}
 	o.mu.Lock()

@@ -13,10 +13,9 @@ type sharedPrefetch struct {
 
 func (s *sharedPrefetch) usedUp() bool { return s.limit > 0 && s.unacked >= s.limit }
 
-// pool holds a channel's consumers of one queue. Under a global prefetch, only one member at a time has message
-// credit, until that is used up. The leader then sends no more than the channel may deliver, in the queue's order.
-// If the queue has a single active consumer, each consumer has its own pool, so that credit cannot be stuck with an
-// inactive one.
+// pool groups a channel's consumers of one queue. Under a global prefetch, only one member has message credit at a time, and
+// keeps it until it runs out. This way, the leader sends messages in queue order and within the channel's limit. On a single
+// active consumer queue, each consumer has its own pool, so that an inactive consumer cannot tie up the credit.
 type pool struct {
 	shared  *sharedPrefetch
 	key     string
@@ -55,13 +54,13 @@ func (p *pool) remove(k *consumer) {
 	}
 }
 
-// idle reports whether no member has credit or is giving messages back.
+// idle reports whether no member has credit and none is requeuing messages.
 func (p *pool) idle() bool {
 	return !slices.ContainsFunc(p.members, func(k *consumer) bool { return k.granted > 0 || k.returning > 0 })
 }
 
-// free returns the pool's part of the unused limit. Several pools share it by their number of consumers, but each
-// gets at least 1. If that adds up to too much, the surplus messages go back unseen.
+// free returns the pool's share of the unused global prefetch. Shares are proportional to the pools' consumer counts, but at
+// least 1. If the shares exceed the limit in total, the surplus messages are requeued as undelivered.
 func (p *pool) free() int {
 	s := p.shared
 	free := max(s.limit-s.unacked, 0)
@@ -71,7 +70,7 @@ func (p *pool) free() int {
 	return free
 }
 
-// topUp grants the free credit to the next member among those of the highest priority that have room.
+// topUp grants the free credit round-robin, preferring the highest priority among members below their own prefetch.
 func (p *pool) topUp() grant {
 	free := p.free()
 	if free == 0 || !p.idle() {

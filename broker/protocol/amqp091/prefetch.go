@@ -5,8 +5,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// flow pauses or resumes the channel's deliveries. While it is paused, its consumers have no byte credit, so
-// messages stay ready or go to other consumers. Messages in flight go back, except those of a no-ack consumer, which wait.
+// flow pauses or resumes the channel's deliveries. A paused channel's consumers have no byte credit, so messages stay ready
+// or go to other consumers. Messages in flight are requeued, except no-ack deliveries, which are buffered.
 func (ch *channel) flow(active bool) {
 	type surplus struct {
 		k      *consumer
@@ -40,12 +40,12 @@ func (ch *channel) flow(active bool) {
 }
 
 // mustStop reports whether the consumer's byte credit must be withdrawn. As in RabbitMQ, no-ack deliveries do not count
-// against the global prefetch, but they stop while it is used up. Deliveries already in flight are still sent, because
-// their queue no longer has them. The outbox is locked.
+// against the global prefetch, but they pause while that limit is reached. Deliveries already in flight are still sent,
+// because they have been removed from the queue. The caller holds the outbox lock.
 func (k *consumer) mustStop() bool { return k.ch.paused || (k.gated && k.ch.shared.usedUp()) }
 
-// windowChange returns the byte credit that a consumer gains or loses because mustStop has changed. The caller
-// passes it on. The outbox is locked.
+// windowChange returns the byte credit that a consumer gains or loses when mustStop changes. The caller holds the outbox
+// lock, and must forward the result to the queue's leader.
 func (k *consumer) windowChange() int64 {
 	if k.sub == nil || k.stopped == k.mustStop() {
 		return 0
@@ -57,8 +57,8 @@ func (k *consumer) windowChange() int64 {
 	return k.Window
 }
 
-// updateGates returns the credit that stops or resumes gated consumers, if the global prefetch has become used up
-// or free. The outbox is locked.
+// updateGates returns credit changes that pause gated consumers when the global prefetch is reached, or resume them when it
+// has room again. The caller holds the outbox lock.
 func (ch *channel) updateGates() (grants []grant) {
 	if ch.shared.gatesShut == ch.shared.usedUp() {
 		return nil
@@ -108,7 +108,7 @@ func (ch *channel) collectGrants() {
 	}
 }
 
-// grant is credit on its way to a queue's leader.
+// grant is credit to be sent to a queue's leader.
 type grant struct {
 	to       *consumer
 	messages int

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// withGlobalPrefetch is bubble with a global prefetch of 1, a consumer of queue "acked", and a queue "free".
+// withGlobalPrefetch is like bubble, but sets up a global prefetch of 1, a consumer of "acked", and a queue "free".
 func withGlobalPrefetch(t *testing.T, f func(t *testing.T, c *amqptest.Client, useUp func())) {
 	bubble(t, func(t *testing.T, _ *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		c.Send(1, &wire.BasicQos{PrefetchCount: 1, Global: true})
@@ -62,7 +62,7 @@ func TestQ3GlobalPrefetchHoldsBackNoAckConsumers(t *testing.T) {
 						t.Errorf("%d ready, want 3", ready)
 					}
 					opener(c)
-					expectDeliveries(t, c, 1, 0, 3, false) // they do not count against the limit
+					expectDeliveries(t, c, 1, 0, 3, false) // no-ack deliveries do not count against the limit
 				})
 			})
 		}

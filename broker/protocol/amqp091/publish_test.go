@@ -244,7 +244,7 @@ func TestL2FlowStateIsReported(t *testing.T) {
 	})
 }
 
-// A blocked publish must not delay earlier acknowledgements, because they may free the space it is waiting for.
+// A blocked publish must not delay earlier acknowledgements, which may free the space that the publish needs.
 func TestBlockedPublishDoesNotDelayEarlierAcks(t *testing.T) {
 	bubble(t, func(t *testing.T, b *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		c.Declare(1, &wire.QueueDeclare{Queue: "q"})
@@ -409,8 +409,8 @@ func TestC5ClientSeesItsOwnPublishes(t *testing.T) {
 	})
 }
 
-// A client must wait for tx.commit-ok before it uses the channel again. If it does not, nothing is lost (compatibility
-// row I6).
+// Nothing is lost if a client breaks the protocol by using the channel before it receives tx.commit-ok (compatibility row
+// I6).
 func TestI6MethodSentBeforeCommitOk(t *testing.T) {
 	for _, tt := range []struct {
 		name    string

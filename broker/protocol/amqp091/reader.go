@@ -38,8 +38,8 @@ func (s source) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// recheckTimeout is for one more read after a heartbeat timeout. If this process was paused, the client's data
-// is already in the socket.
+// recheckTimeout is the timeout for one extra read after a heartbeat timeout. If the cause was a pause of this process, the
+// client's data is already waiting in the socket.
 const recheckTimeout = 50 * time.Millisecond
 
 // shouldRecheck reports whether a read that failed with err should be tried once more, and sets the deadline for that.
@@ -59,8 +59,8 @@ func (c *conn) isHeartbeatTimeout(err error) bool {
 		c.closing.Load() == 0 && !c.client.Woken()
 }
 
-// readDeadline is computed for each read, so time under backpressure does not count as silence. RabbitMQ gives up
-// after two to three silent heartbeat intervals, and clients on busy machines rely on that.
+// readDeadline is computed for each read, so time under backpressure does not count toward the heartbeat timeout. RabbitMQ
+// disconnects only after two to three missed heartbeats, and clients on busy machines rely on that.
 func (c *conn) readDeadline() time.Time {
 	if closing := c.closing.Load(); closing != 0 {
 		return time.Unix(0, closing)
@@ -80,8 +80,8 @@ func (c *conn) wasWoken(err error) bool {
 	return c.interrupted
 }
 
-// read runs the client's frames until either side closes the connection. It returns an error if the connection
-// ended without connection.close.
+// read handles the client's frames until either side closes the connection. It returns an error if the connection ended
+// without connection.close.
 func (c *conn) read(ctx context.Context) error {
 	for {
 		f, err := c.frames.ReadFrame()
@@ -110,7 +110,7 @@ func (c *conn) read(ctx context.Context) error {
 	}
 }
 
-// dispatch runs a frame, and reports whether the client has closed the connection.
+// dispatch handles a frame, and reports whether the client has closed the connection.
 func (c *conn) dispatch(ctx context.Context, f wire.Frame) (closed bool) {
 	closed, err := c.frame(ctx, f)
 	switch {
@@ -145,12 +145,12 @@ func (c *conn) readFailed(ctx context.Context, err error, closing bool) error {
 	return err
 }
 
-// drain discards input that can no longer be split into frames, until it ends with connection.close-ok or the
-// client disconnects.
+// drain discards input after a framing error. It stops when the last bytes read are connection.close-ok, or when the client
+// disconnects.
 func (c *conn) drain() {
 	closeOk := wire.AppendMethodFrame(nil, 0, &wire.ConnectionCloseOk{})
 	var buf [4 << 10]byte
-	kept := 0 // from the previous read, because the response may arrive in pieces
+	kept := 0 // bytes carried over from the previous read, because close-ok may be split
 	for {
 		n, err := source{c}.Read(buf[kept:])
 		if c.wasWoken(err) {
@@ -164,8 +164,8 @@ func (c *conn) drain() {
 	}
 }
 
-// whileClosing discards frames that were in flight when connection.close was sent, up to the client's response. If
-// the client's own connection.close crossed it, that gets a response too.
+// whileClosing discards frames between the broker's connection.close and the client's close-ok. If the client sent its own
+// connection.close at the same time, whileClosing replies with close-ok.
 func (c *conn) whileClosing(f wire.Frame) (closed bool, err error) {
 	if f.Type != wire.FrameMethod || f.Channel != 0 {
 		return false, nil

@@ -30,7 +30,7 @@ func TestATimeoutRequeuesTheRestOfAMessageGroup(t *testing.T) {
 	})
 }
 
-// delayedDeliveries keeps the deliveries of one consumer on their way until the test passes them on.
+// delayedDeliveries holds back one consumer's deliveries until the test releases them.
 type delayedDeliveries struct {
 	core.Queues
 	core.Deliveries

@@ -32,15 +32,15 @@ func New(broker *core.Broker, cfg Config) (*Server, error) {
 	return &Server{broker: broker, cfg: cfg.withDefaults()}, nil
 }
 
-// Serve runs a connection to its end. It is a listener.Handler. When ctx ends, the client is told that the
-// broker stops, and has Config.ShutdownTimeout to respond.
+// Serve is a listener.Handler that serves one connection until it closes. When ctx is done, the client is notified of the
+// shutdown and has Config.ShutdownTimeout to respond.
 func (s *Server) Serve(ctx context.Context, socket *listener.Conn) {
 	if received := s.serve(ctx, socket); received != nil {
 		s.AMQP10(ctx, socket, received)
 	}
 }
 
-// serve returns the bytes that it has read if the client is for Server.AMQP10, and nil otherwise.
+// serve returns the bytes read so far if the connection must be handed to Server.AMQP10, and nil otherwise.
 func (s *Server) serve(ctx context.Context, socket *listener.Conn) (received []byte) {
 	c := newConn(s, socket)
 	defer c.client.Close()
@@ -93,7 +93,7 @@ func (c *conn) run(ctx context.Context, socket *listener.Conn) {
 	err := c.guarded(func() error { return c.read(ctx) })
 	c.endChannels()
 	if errors.Is(err, errPanic) {
-		err = c.guarded(func() error { c.drain(); return nil }) // or the client might lose connection.close
+		err = c.guarded(func() error { c.drain(); return nil }) // otherwise the client might not receive connection.close
 	}
 	if err != nil {
 		c.client.Logger().Info("connection lost", "user", user, "error", err)

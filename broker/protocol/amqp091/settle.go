@@ -16,13 +16,13 @@ type subscription struct {
 	queue     queue.ID
 	queueType stats.QueueType
 	consumer  *consumer // nil for basic.get
-	timeout   int64     // for an acknowledgement, in milliseconds; 0: none
+	timeout   int64     // acknowledgement timeout in milliseconds; 0: none
 
 	// Guarded by the outbox.
 	unacked int
-	ended   bool // no more deliveries come, so it is released after the last acknowledgement
+	ended   bool // deliveries have stopped; the last acknowledgement releases the subscription
 
-	// Used only by the reader: settlements that conn.Flush passes on.
+	// Settlements buffered until conn.Flush. Used only by the reader.
 	outcome leader.Answer
 	ranges  []queue.Range
 	listed  bool // in conn.settling
@@ -76,8 +76,8 @@ func (ch *channel) settle(tag uint64, multiple bool, outcome leader.Answer) erro
 	return protocolError(wire.PreconditionFailed, "unknown delivery tag %d", tag)
 }
 
-// recover requeues all unacknowledged messages. That also serves requeue=false: messages keep their positions, so
-// the consumer that had one is the first candidate for it.
+// recover requeues all unacknowledged messages, even for requeue=false. Messages keep their queue positions, so the original
+// consumer is the first candidate for each redelivery.
 func (ch *channel) recover() {
 	ch.out.mu.Lock()
 	ch.unacked.TakeThrough(0, func(d delivery) { ch.gather(d, leader.Requeue) })
@@ -85,7 +85,7 @@ func (ch *channel) recover() {
 	ch.c.Flush()
 }
 
-// gather keeps a settlement until conn.Flush passes it on. The outbox is locked.
+// gather buffers a settlement until conn.Flush. The outbox must be locked.
 func (ch *channel) gather(d delivery, outcome leader.Answer) {
 	c, s := ch.c, d.Owner
 	if s == &ch.timedOut {
@@ -121,8 +121,8 @@ func (s settlement) send() {
 	s.of.ch.session.Settle(s.of.queue, s.of.sub, s.outcome, unacked.Normalize(s.ranges))
 }
 
-// Flush passes on the gathered settlements, and the credit that they free. The reader calls it when it has run all
-// frames that have arrived, and before every method that is not an acknowledgement.
+// Flush forwards the buffered settlements and the credit they free. The reader calls Flush after handling all received
+// frames, and before every method other than an acknowledgement.
 func (c *conn) Flush() {
 	if len(c.settling) == 0 {
 		return

@@ -19,7 +19,7 @@ type freshDelivery struct {
 	lease *leader.Lease
 }
 
-// putGetOk is put for the basic.get-ok frame of d.
+// putGetOk is like o.put, but for the basic.get-ok frame of d.
 func (o *outbox) putGetOk(d *leader.Delivery, frame []byte) {
 	o.put(frame)
 	if !o.ended {

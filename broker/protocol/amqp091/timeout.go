@@ -89,8 +89,8 @@ func (ch *channel) expire(ctx context.Context, now int64) error {
 	return nil
 }
 
-// takeRemaining times out the other deliveries of a stopped consumer, which may follow an overdue one in its message
-// group. They include those that an open transaction settles, so its commit fails.
+// takeRemaining times out a stopped consumer's remaining deliveries, since they may follow an overdue delivery in the same
+// message group. If an open transaction has settled any of them, its commit will fail.
 func (ch *channel) takeRemaining(k *consumer) (taken []delivery) {
 	ch.out.mu.Lock()
 	defer ch.out.mu.Unlock()

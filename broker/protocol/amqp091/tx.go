@@ -85,8 +85,8 @@ func (ch *channel) commit(ctx context.Context, settlements []txSettlement) error
 	return cmp.Or(premature, err)
 }
 
-// prematureMethod detects a client that continues on the channel before it has tx.commit-ok. As in RabbitMQ, its
-// connection is closed, but only after the commit. It waits until the commit is done or another frame arrives.
+// prematureMethod waits for the commit or the next frame, to detect a client that uses the channel before receiving
+// tx.commit-ok. As in RabbitMQ, that client's connection is closed, but only after the commit.
 func (ch *channel) prematureMethod() error {
 	channel, method, err := ch.c.frames.Peek()
 	if err != nil || channel != ch.id || method == 0 || method == wire.KeyChannelClose || method == wire.KeyChannelOpen {

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	writeBytes     = 64 << 10  // gathered before a write
+	writeBytes     = 64 << 10  // bytes to buffer before writing
 	writeBytesKept = 256 << 10 // largest buffer kept for reuse
 	wholeBodyMax   = 32 << 10  // larger bodies are encoded frame by frame
 	deadlineBytes  = 256 << 10 // the most that a client must read within one write timeout
@@ -25,7 +25,7 @@ type writer struct {
 	out       *outbox
 	sent      func(bytes int) // counts a write
 	frameMax  uint32
-	heartbeat time.Duration // send one when nothing was sent for this long; 0: never
+	heartbeat time.Duration // idle time before a heartbeat is sent; 0: never
 	timeout   time.Duration // per write
 
 	batch     batch

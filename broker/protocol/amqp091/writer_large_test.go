@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// The write timeout is for a client that stops reading, not for a large basic.get-ok on a slow network.
+// The write timeout detects a client that stops reading. It must not abort a large basic.get-ok on a slow network.
 func TestWriteTimeoutDoesNotLimitMessageSize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server, client := net.Pipe()

@@ -2,8 +2,8 @@ package amqp10
 
 import "github.com/warrenmq/warren/broker/wire10"
 
-// A link keeps its decoded attach, which can take 40 times the bytes of the frame. The link limits bound the memory of
-// small attaches, and maxExcessAttachBytes bounds what the larger ones add on one connection.
+// A link retains its decoded attach frame, which can be 40 times the encoded size. The link limits bound the memory used by
+// small frames. maxExcessAttachBytes bounds the extra memory used by larger frames on one connection.
 const (
 	smallAttachBytes     = 2 << 10
 	maxExcessAttachBytes = 8 << 20

@@ -11,10 +11,9 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// A message that must wait for a queue, an alarm or a quota is held by its link, together with the link's later
-// messages, and the link gets no more credit. The connection is still read. Credit does not limit bytes, so there are
-// two more steps: a connection that holds many bytes stops renewing its sessions' windows, and one that holds even
-// more is not read.
+// When a message must wait for a queue, an alarm or a quota, its link holds it and all later messages, and gets no more
+// credit. The server keeps reading the connection. Credit does not limit bytes, so two thresholds apply to a connection's
+// held bytes: above the first, the server stops renewing session windows, and above the second, it stops reading.
 
 // heldOverhead is the approximate memory of a held message beside its payload.
 const heldOverhead = 128
@@ -29,7 +28,7 @@ type backlog struct {
 // nodeBacklog counts the bytes that the links of all connections hold. Any goroutine may use it.
 type nodeBacklog struct {
 	bytes atomic.Int64
-	// relief is closed when bytes falls to the limit. It is nil unless a reader has waited for that.
+	// relief is closed when the byte count drops to the limit. It is nil until a reader waits on it.
 	relief atomic.Pointer[chan struct{}]
 }
 
@@ -110,8 +109,8 @@ func (p *publisher) resume(ctx context.Context) error {
 	return nil
 }
 
-// resumeLinks continues the links that were woken, and the frames that wait for them. It must not run while a frame
-// is being handled, because that may be waiting in the middle of routing another message.
+// resumeLinks resumes the woken links and the frames waiting for them. It must not run while a frame is being handled,
+// because the handler may be blocked in the middle of routing another message.
 func (c *conn) resumeLinks(ctx context.Context) {
 	c.busy = true
 	for again := true; again; again = len(c.backlog.woken) > 0 {
@@ -163,7 +162,8 @@ func (s *session) renewWindowLocked() {
 	}
 }
 
-// awaitBacklog blocks the reader while the connection holds too many bytes, or holds any while the node does.
+// awaitBacklog blocks the reader while the connection is over its held-bytes limit, or holds any bytes while the node is over
+// the node-wide limit.
 func (c *conn) awaitBacklog(ctx context.Context) {
 	for c.resumeLinks(ctx); c.backlog.bytes > 0; {
 		relief, exceeded := c.server.held.exceeds(c.limits.AssemblyTotal)

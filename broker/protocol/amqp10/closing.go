@@ -23,7 +23,7 @@ type ending struct {
 	byClient  bool  // the client sent detach, end or close
 	closed    bool  // the client sent a closing detach
 	lost      bool  // the socket has failed, so nothing waits for a response
-	blameless bool  // the broker closes the connection through no fault of the client
+	blameless bool  // the broker closes the connection, and the client is not at fault
 	err       error // nil if byClient
 }
 
@@ -46,7 +46,7 @@ func (c *conn) bound(ctx context.Context, why ending) (context.Context, context.
 	return context.WithTimeout(context.WithoutCancel(ctx), core.CatchUpTimeout)
 }
 
-// stop ends the session's links and its part in the core.
+// stop ends the session's links and closes its core session.
 func (s *session) stop(ctx context.Context, why ending) {
 	if s.stopped {
 		return
@@ -71,7 +71,7 @@ func (s *session) awaitEffects(ctx context.Context) {
 	_ = s.c.client.AwaitClosed(ctx, s.released, s.core) // it logs a timeout, and the standard has no way to report one
 }
 
-// end stops the session and sends end. The wait has its own goroutine, so that other sessions continue.
+// end stops the session and sends an end frame. It waits in a separate goroutine, so other sessions are not blocked.
 func (s *session) end(ctx context.Context, why ending, reason *wire10.Error) {
 	c := s.c
 	bounded, cancel := s.boundAfterCommits(ctx, why)
@@ -101,7 +101,7 @@ func (s *session) end(ctx context.Context, why ending, reason *wire10.Error) {
 	}()
 }
 
-// awaitEnd waits until the end of the previous session on a channel is queued.
+// awaitEnd waits until the end frame of the channel's previous session has been queued for writing.
 func (c *conn) awaitEnd(channel uint16) {
 	if done := c.endings[channel]; done != nil {
 		<-done

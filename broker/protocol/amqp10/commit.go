@@ -8,11 +8,11 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// commitQueue orders a session's commits, which run one at a time while the connection is read. Only the reader uses it.
+// commitQueue runs a session's commits one at a time, without blocking the reader. Only the reader uses it.
 //
-// A declare waits for the running commit too. Qpid JMS sends one right behind each commit, and would use its
-// transaction even if the commit then detaches the coordinator. A commit that waits for held messages delays nothing,
-// so that other transactions can acknowledge messages during an alarm.
+// A declare also waits for the running commit. Qpid JMS sends a declare right after each commit, and would use the new
+// transaction even if the commit then detached the coordinator. A commit that is waiting for held messages does not block
+// other requests, so other transactions can acknowledge messages during an alarm.
 type commitQueue struct {
 	waiting []coordinatorRequest // bounded by the coordinators' link credit
 	running *core.BackgroundCommit
@@ -96,8 +96,8 @@ func (s *session) endCommit() (coordinatorRequest, error) {
 	return r, err
 }
 
-// awaitCommits waits for the commits that the client has asked for, before one of the session's links ends. Otherwise
-// the end of a consumer would requeue the messages that they acknowledge.
+// awaitCommits waits for all requested commits before one of the session's links ends. Otherwise, closing a consumer would
+// requeue messages that those commits acknowledge.
 func (s *session) awaitCommits(ctx context.Context) {
 	q := &s.commits
 	for s.pollCommit(ctx); q.running != nil && !q.overdue; s.pollCommit(ctx) {

@@ -190,7 +190,7 @@ func TestCommitFollowsUnconfirmedMessages(t *testing.T) {
 		control(j, &wire10.Discharge{TxnID: txn})
 		j.Begin(1)
 		j.Channel = 0
-		// Resuming a subscription waits for the unconfirmed message too, until that times out.
+		// Resuming a subscription also waits for the unconfirmed message, up to a timeout.
 		wantCondition(t, j.Consume(2, "sub", subscription), "")
 		r.expectQueue(1, 0)
 		r.ReleaseConfirms(nil, 1)

@@ -13,7 +13,7 @@ import (
 
 // Config holds the settings of the protocol. Zero values are replaced by the defaults in the comments.
 type Config struct {
-	// The properties in the server's open. Clients enable features by Product and Version.
+	// Properties sent in the server's open frame. Clients enable features based on Product and Version.
 	Product     string // default "RabbitMQ"
 	Version     string // default "4.2.0"
 	Information string // default "Warren"

@@ -189,7 +189,7 @@ func (c *conn) handle(ctx context.Context, f wire10.Frame) (closed bool, err err
 	return false, connectionErrorf(wire10.IllegalState, "unexpected performative 0x%02x on an open connection", p.Code())
 }
 
-// abort closes the connection with an error. Any goroutine may call it, and the first call counts.
+// abort closes the connection with an error. Any goroutine may call it. Only the first call has an effect.
 func (c *conn) abort(err error) { c.cancel(atLeast(connectionScope, err)) }
 
 // post makes the reader call f soon, unless the connection ends first. Any goroutine may call it.
@@ -217,7 +217,7 @@ func (c *conn) Attend(ctx context.Context, permissionsChanged bool) {
 	}
 }
 
-// recheckLinks ends the links that the client may no longer have.
+// recheckLinks ends the links for which the client no longer has permission.
 func (c *conn) recheckLinks(ctx context.Context) {
 	c.client.CheckConsumers(ctx)
 	for _, s := range c.sessions {
@@ -234,7 +234,7 @@ func (c *conn) recheckLinks(ctx context.Context) {
 // Blocked does nothing: AMQP 1.0 clients notice an alarm by the lack of link credit.
 func (c *conn) Blocked(string) {}
 
-// Flush does nothing: the core gathers the settlements.
+// Flush does nothing, because package core batches the settlements.
 func (c *conn) Flush() {}
 
 func (c *conn) Interrupt() {

@@ -22,7 +22,7 @@ type consumer struct {
 	l    *link
 	core *core.Consumer
 	plan sourcePlan
-	jms  bool // the link is a JMS client's
+	jms  bool // the link belongs to a JMS client
 	// replies is the session of a direct reply-to link, or nil. A core session has only one reply address.
 	replies *core.Session
 
@@ -31,7 +31,7 @@ type consumer struct {
 	// Guarded by the session's mutex.
 	creditState
 	queued  []uint64 // tags of the deliveries that were passed to the session
-	sent    int      // how many of queued were encoded up to their last frame
+	sent    int      // number of queued deliveries that are fully encoded
 	failure error    // why no more deliveries are encoded
 	closed  bool
 }
@@ -88,7 +88,7 @@ func (k *consumer) start(context.Context) {
 	k.core.Start()
 }
 
-// Deliver sends messages as far as the link has credit, and holds the others.
+// Deliver sends as many messages as the link's credit allows, and holds the rest.
 func (k *consumer) Deliver(ds []core.Delivery) {
 	l := k.l
 	l.s.mu.Lock()
@@ -122,8 +122,8 @@ const maxSentBatch = 256
 func (k *consumer) encode(dst []byte, o *outgoing, now time.Time) (head []byte, rest [3][]byte, err error) {
 	d := &o.delivery
 	redelivered, failed := d.MayBeDuplicate(now), d.Failed
-	// Qpid JMS derives JMSRedelivered from the delivery count alone, so a JMS client must see a count even if no delivery
-	// has failed. After a failover, so must any client whose default outcome counts lost deliveries.
+	// Qpid JMS derives JMSRedelivered only from the delivery count, so JMS clients need a nonzero count even if no delivery
+	// failed. After a failover, the same applies to any client whose default outcome counts lost deliveries.
 	if redelivered && !k.core.Browse && (k.jms || (d.Returned == 0 && k.answerFor(nil) == leader.Fail)) {
 		failed = max(failed, 1)
 	}
@@ -174,7 +174,7 @@ func (k *consumer) close(ctx context.Context, why ending) {
 	s.mu.Lock()
 	k.closed = true
 	if k.replies == nil {
-		k.core.AddCredit(-k.granted) // or the returned messages would come back
+		k.core.AddCredit(-k.granted) // otherwise the requeued messages would be redelivered to this link
 	}
 	k.flushSentLocked()
 	k.core.SettleNow(leader.Unseen, k.queued...)

@@ -10,12 +10,11 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// creditState keeps the credit of the queue's leader equal to the link's credit.
+// creditState keeps the consumer's credit on the queue leader equal to the link's credit.
 //
-// When the client lowers its credit, deliveries may be on their way from the leader, or wait for the session's
-// window. The link holds them, and sends them first if it gets credit again. It also asks the leader for its ready
-// count. The response comes behind the last of those deliveries, so the link can then give all of them back without
-// changing their order.
+// When the client lowers its credit, deliveries may be in flight from the leader or waiting for the session window. The link
+// holds them, and sends them first if it gets credit again. It also requests the leader's ready count. The response arrives
+// after the last in-flight delivery, so the link can then requeue all held deliveries in order.
 type creditState struct {
 	granted int             // credit given to the leader, less the deliveries that have arrived
 	held    []core.Delivery // only while the link has no credit
@@ -79,8 +78,8 @@ func (k *consumer) setCreditLocked(clientCount, credit uint32) {
 	k.held = append(k.held, later...)
 }
 
-// recall removes up to n of a link's last deliveries that still wait for the session's window, and returns them in
-// order. It leaves those that a queued flow has already counted.
+// recall removes up to n of a link's newest deliveries that are waiting for the session window, and returns them in order.
+// Deliveries already counted in a queued flow frame are not removed.
 func (q *sendQueue) recall(l *link, n int) (recalled []core.Delivery) {
 	if q.empty() {
 		return nil
@@ -103,7 +102,7 @@ func (q *sendQueue) recall(l *link, n int) (recalled []core.Delivery) {
 	return recalled
 }
 
-// advanceLocked takes the next step for the link's state. It runs after every change of that state.
+// advanceLocked advances the link's credit state machine. It runs after every state change.
 func (k *consumer) advanceLocked() {
 	if k.closed || k.l.detached || k.replies != nil {
 		return
@@ -116,7 +115,7 @@ func (k *consumer) advanceLocked() {
 	}
 	k.grantLocked()
 	switch {
-	case k.draining: // its response answers an echo too
+	case k.draining: // the drain response also serves as the echo response
 	case k.drainWanted:
 		k.drainWanted, k.draining = false, true
 		k.core.Drain(k.drained)
@@ -129,7 +128,7 @@ func (k *consumer) advanceLocked() {
 // maxGranted limits the credit that is passed on at a time, so that it fits an int on every platform.
 const maxGranted = 1 << 30
 
-// grantLocked corrects the leader's credit. During a drain it adds none, because the drain would take it back.
+// grantLocked adjusts the credit granted to the leader. It adds no credit during a drain, which would revoke it.
 func (k *consumer) grantLocked() {
 	if change := int(min(k.l.credit, maxGranted)) - k.granted; change < 0 || (change > 0 && !k.draining) {
 		k.granted += change
@@ -185,12 +184,12 @@ func (k *consumer) respondLocked(available uint64, drain bool) {
 	l.sendFlowLocked(linkFlow{deliveryCount: l.deliveryCount, credit: l.credit, available: wire10.Some(uint32(min(available, 1<<32-1))), drain: drain})
 }
 
-// readsOnly reports whether the link reads a stream or browses. It then keeps the messages that it holds, because
-// they would not come again, and no other consumer waits for them.
+// readsOnly reports whether the link reads a stream or browses a queue. Such a link keeps its held messages, because they
+// would not be redelivered and no other consumer is waiting for them.
 func (k *consumer) readsOnly() bool { return k.core.Browse || k.core.Type == stats.Stream }
 
-// Direct reply-to has no buffer. But clients grant their first credit in the background, so a fast reply can overtake
-// it. A few small replies therefore wait for the first flow.
+// Direct reply-to normally has no buffer. However, clients grant their initial credit asynchronously, so a fast reply can
+// arrive before the credit. A few small replies are therefore buffered until the first flow frame.
 const (
 	maxEarlyReplies    = 8
 	maxEarlyReplyBytes = 16 << 10
@@ -226,7 +225,7 @@ func (k *consumer) holdLocked(d *core.Delivery) {
 	}
 }
 
-// returnHeldLocked gives the held messages back to the queue, which does not count that as a delivery.
+// returnHeldLocked requeues the held messages without counting them as delivered.
 func (k *consumer) returnHeldLocked() {
 	tags := make([]uint64, len(k.held))
 	for i := range k.held {

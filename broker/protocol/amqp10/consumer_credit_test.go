@@ -2,7 +2,7 @@ package amqp10_test
 
 import "testing"
 
-// The messages that the link holds use up its byte credit, which the drain would wait for.
+// Held messages exhaust the link's byte credit, so the drain would stall unless they were requeued.
 func TestCreditLoweredDuringADrainReturnsTheMessages(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.coreCfg.DeliveryWindow = 1

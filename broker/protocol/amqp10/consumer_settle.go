@@ -52,14 +52,14 @@ func (k *consumer) answerFor(state wire10.DeliveryState) leader.Answer {
 func (k *consumer) answerAtEnd(why ending) leader.Answer {
 	switch {
 	case why.byBroker(), k.l.s.c.client.IsMover():
-	case why.byClient && k.jms: // it has settled the messages that the application saw, and the others were only prefetched
+	case why.byClient && k.jms: // a JMS client settles every message the application saw; the rest were only prefetched
 	case why.scope != linkScope && !why.byClient, k.answerFor(nil) == leader.Fail:
 		return leader.Fail // a message may have crashed the client
 	}
 	return leader.Interrupt
 }
 
-// applyOutcome settles deliveries. After an error, the link's end requeues those that are not settled.
+// applyOutcome settles deliveries. On error, the unsettled deliveries are requeued when the link ends.
 func (k *consumer) applyOutcome(tags []uint64, state wire10.DeliveryState) (err error) {
 	var annotations queue.Annotations
 	var notBefore int64
@@ -84,8 +84,8 @@ func (k *consumer) applyOutcome(tags []uint64, state wire10.DeliveryState) (err 
 	return nil
 }
 
-// releasesPrefetch reports whether the messages that the client releases now have not reached an application. Qpid JMS
-// stops a link before it returns its prefetch. On a link with credit, it releases a message whose listener has thrown.
+// releasesPrefetch reports whether messages released now were only prefetched, and never reached the application. Qpid JMS
+// stops a link before releasing prefetched messages. A release on a link with credit means a listener threw.
 //
 // The result is false below level 4, where a classic queue would count leader.Interrupt as a failed delivery.
 func (k *consumer) releasesPrefetch() (yes bool) {

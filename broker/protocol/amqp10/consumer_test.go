@@ -116,7 +116,7 @@ func TestConsumerCreditCountsAgainstTheDeliveryCount(t *testing.T) {
 			t.Errorf("transfer %+v with header %+v", d.Transfer, d.Header)
 		}
 		c.Settle(0, 1, wire10.Accepted{}) // restores no credit
-		c.Credit(0, 0, 2)                 // was sent before the transfers arrived
+		c.Credit(0, 0, 2)                 // as if sent before the transfers arrived
 		c.ExpectNothing()
 		c.Credit(0, 1, 2)
 		c.ExpectBodies("c")
@@ -420,7 +420,7 @@ func TestConsumerTimeoutReleasesDeliveriesAndKeepsTheLink(t *testing.T) {
 			r.expectQueue(2, 0)
 			c.Credit(0, first+2, 1)
 			c.ExpectBodies("a")
-			c.Settle(first+2, first+2, wire10.Released{}) // in time, so the next timeout is the first in a row
+			c.Settle(first+2, first+2, wire10.Released{}) // in time, which resets the count of consecutive timeouts
 			r.expectQueue(2, 0)
 		}
 		f := c.LinkFlow(0, 6, 2)

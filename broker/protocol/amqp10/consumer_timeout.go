@@ -8,12 +8,12 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// timedOut is called when a delivery has reached the consumer timeout. It releases the deliveries that the client has
-// not settled, or returns false to have the link detached, which makes the client drop its prefetched messages.
+// timedOut is called when a delivery reaches the consumer timeout. It either releases the client's unsettled deliveries, or
+// returns false to detach the link, which makes the client drop its prefetched messages.
 //
-// Qpid JMS processes released messages all the same, even outside its transaction. With message groups, a message that
-// is on its way would overtake the released ones. The link is also detached if the overdue delivery is still unsent
-// or in an open transaction.
+// The link is detached for Qpid JMS, which still processes released messages, even outside its transaction. It is also
+// detached with message groups, where an in-flight message would overtake the released ones, and if the overdue delivery is
+// still unsent or in an open transaction.
 func (k *consumer) timedOut() bool {
 	if k.jms || k.core.HasGroups() {
 		return false
@@ -27,8 +27,8 @@ func (k *consumer) timedOut() bool {
 	return len(tags) > 0
 }
 
-// progress distinguishes a consumer that is stuck from one that has prefetched more than it can process in time. The
-// latter may go on to process the released copies, so the new copies would time out behind them, without end.
+// progress distinguishes a stuck consumer from a slow one that has prefetched too much. A slow consumer may keep processing
+// the released deliveries, so their redeliveries would time out as well, in an endless loop.
 type progress struct {
 	mu        sync.Mutex
 	settledAt time.Time

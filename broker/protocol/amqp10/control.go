@@ -13,8 +13,8 @@ const maxKeptControlBytes = 4 << 10
 // that are still queued.
 type controlFrames struct {
 	encoded []byte
-	counted int // the bytes of encoded that the writer has counted as pending
-	// Delivery IDs whose dispositions follow encoded. They are gathered so that they can be sent as ranges.
+	counted int // encoded bytes already counted as pending by the writer
+	// Delivery IDs whose dispositions are written after the encoded frames. They are batched into ranges.
 	accepted, released []queue.Range
 }
 
@@ -32,8 +32,8 @@ func (s *session) sendFrameLocked(p wire10.Performative) {
 	}
 }
 
-// scheduleLocked makes the writer visit the session. It also reports new control frames, so that the connection is
-// not read while the client leaves too many of them unread.
+// scheduleLocked schedules the session for writing. It also counts new control frames as pending output, so that the server
+// stops reading from a client that leaves too many of them unread.
 func (s *session) scheduleLocked() {
 	added := len(s.control.encoded) - s.control.counted
 	if added > 0 || !s.scheduled {

@@ -21,7 +21,7 @@ func openCoordinator(_ context.Context, l *link) (receiver, error) {
 	if l.attach.Coordinator == nil {
 		return nil, nil
 	}
-	// The client must compare the capabilities with those that it needs.
+	// It is up to the client to check that these capabilities are sufficient.
 	l.reply.Coordinator = &wire10.Coordinator{Capabilities: coordinatorCapabilities}
 	return coordinator{l}, nil
 }
@@ -85,7 +85,7 @@ func (r coordinatorRequest) respond(ctx context.Context, outcome wire10.Delivery
 	if refusal, ok := errors.AsType[*wire10.Error](err); ok && r.mayReject() {
 		outcome = wire10.Rejected{Error: r.l.s.c.fit(refusal)}
 	} else if err != nil {
-		r.l.fail(context.WithoutCancel(ctx), asRefusal(err)) // ctx may be that of another link's detach
+		r.l.fail(context.WithoutCancel(ctx), asRefusal(err)) // ctx may belong to another link's detach
 		return
 	}
 	r.l.finish(r.deliveryID, false, outcome)

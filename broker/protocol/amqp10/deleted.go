@@ -9,8 +9,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// As in RabbitMQ, a link whose target is a queue is detached as soon as the queue is deleted, if it has published to
-// that queue. Until its first message, the link refers to whichever queue has the name.
+// As in RabbitMQ, a link that has published to its target queue is detached as soon as the queue is deleted. Before its first
+// message, the link refers to the queue only by name.
 
 // queueWatchers are the links that have published to each queue. Any goroutine may use it.
 type queueWatchers struct {

@@ -47,7 +47,7 @@ func (s *session) describe() (core.SessionInfo, bool) {
 
 var settleModeNames = map[wire10.SenderSettleMode]string{wire10.SenderUnsettled: "unsettled", wire10.SenderSettled: "settled", wire10.SenderMixed: "mixed"}
 
-// info describes a link as the server's attach did. An endpoint can add to that with the method
+// info describes a link using the server's attach frame. An endpoint can add details by implementing
 // describe(*core.LinkInfo), which is called on any goroutine and without session.mu.
 func (l *link) info() (i core.LinkInfo, attached bool) {
 	l.s.mu.Lock()

@@ -32,7 +32,7 @@ func (s *session) disposition(ctx context.Context, d *wire10.Disposition) error 
 			state = nil
 		}
 	}
-	if d.Role == wire10.Sender { // the server settles what it receives first, so it keeps no state for this
+	if d.Role == wire10.Sender { // the server always settles incoming deliveries first, so it has no state to update
 		return nil
 	}
 	if s.takeUnsettled(first, last) {
@@ -61,8 +61,8 @@ func (s *session) disposition(ctx context.Context, d *wire10.Disposition) error 
 	return nil
 }
 
-// answerDisposition settles the deliveries in s.settling whose links have applied the state. The end of the other
-// links has requeued theirs.
+// answerDisposition settles the deliveries in s.settling whose links have applied the state. The other deliveries were
+// requeued when their links ended.
 func (s *session) answerDisposition(state wire10.DeliveryState) {
 	var applied []queue.Range
 	for i, l := range s.settling.links {
@@ -76,7 +76,7 @@ func (s *session) answerDisposition(state wire10.DeliveryState) {
 	s.c.client.Flush() // the client may act on the response through another connection
 	state = s.c.echo(state)
 	if len(applied) > 1 {
-		state = withoutDetails(state) // or one frame could cause thousands of large ones
+		state = withoutDetails(state) // otherwise one frame could trigger thousands of large responses
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

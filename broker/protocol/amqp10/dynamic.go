@@ -20,8 +20,8 @@ var dynamicNodeProperties = wire10.Map{
 	{Key: wire10.Symbol("supported-dist-modes"), Value: []wire10.Symbol{wire10.DistributionMove}},
 }
 
-// dynamicPrefix begins the name of a link's dynamic queue. The standard recommends including the container ID and
-// the link name. Long ones are left out, because the address may be in every request.
+// dynamicPrefix returns the name prefix of a link's dynamic queue. The standard recommends including the container ID and the
+// link name. They are omitted if long, because every request may carry the address.
 func dynamicPrefix(l *link) string {
 	if container := l.s.c.open.ContainerID; len(container)+len(l.name) < 150 {
 		return "amq.dyn-" + container + "-" + l.name

@@ -25,7 +25,7 @@ type failure struct {
 	reason    *wire10.Error
 	cause     error // for the log only; may be nil
 	blameless bool  // the broker ends the connection through no fault of the client
-	refusal   bool  // it results from the broker's state; see core.Blameless
+	refusal   bool  // caused by the broker's state; see core.Blameless
 }
 
 func (f *failure) Error() string {
@@ -103,7 +103,7 @@ func atLeast(s scope, err error) *failure {
 // errorOverhead is room for the frame, the performative and the condition around an error's description.
 const errorOverhead = 160
 
-// fit returns an error whose frame does not exceed the client's frame size. Descriptions quote the client's input.
+// fit truncates an error to fit the client's frame size. A description can be long because it quotes client input.
 func (c *conn) fit(e *wire10.Error) *wire10.Error {
 	limit := min(int(c.frameMax)-errorOverhead, 2048)
 	if e == nil {

@@ -26,8 +26,8 @@ type refusal struct{ error }
 
 func (r refusal) Unwrap() error { return r.error }
 
-// handshake takes the connection from the protocol header to the client's open, and returns the server's. It runs on
-// the reader alone, with small frames and within the login deadline.
+// handshake reads from the protocol header through the client's open frame, and returns the server's open frame. It runs
+// entirely on the reader, with a small frame size limit and within the login deadline.
 func (c *conn) handshake(ctx context.Context) (*wire10.Open, error) {
 	if err := c.exchangeHeaders(ctx, wire10.HeaderSASL); err != nil {
 		return nil, err
@@ -41,7 +41,7 @@ func (c *conn) handshake(ctx context.Context) (*wire10.Open, error) {
 	reply := c.serverOpen()
 	err := c.acceptOpen(ctx, reply)
 	if f, ok := errors.AsType[*failure](err); ok {
-		// A close must follow an open. The property tells Qpid JMS to wait for it.
+		// The server must send open before close. This property tells Qpid JMS to wait for the close.
 		reply.Properties = wire10.Map{{Key: wire10.Symbol("amqp:connection-establishment-failed"), Value: true}}
 		frames := wire10.AppendFrame(wire10.AppendFrame(nil, 0, reply), 0, &wire10.Close{Error: c.fit(f.reason)})
 		return nil, refusal{errors.Join(err, c.writeNow(frames))}
@@ -49,7 +49,7 @@ func (c *conn) handshake(ctx context.Context) (*wire10.Open, error) {
 	return reply, err
 }
 
-// exchangeHeaders reads a protocol header. Whatever it is, the response is the only header that is valid here.
+// exchangeHeaders reads a protocol header, and always responds with the expected header, want.
 func (c *conn) exchangeHeaders(ctx context.Context, want string) error {
 	c.nc.AwaitClient()
 	got, err := c.input.header(ctx)
@@ -125,7 +125,7 @@ func (c *conn) login(ctx context.Context) error {
 	return refusal{errors.Join(fmt.Errorf("login refused: %w", err), c.writeFrame(&wire10.SASLOutcome{Result: outcome}))}
 }
 
-// penalize delays a refusal, which slows down guessing.
+// penalize delays a refusal to slow down brute-force attempts.
 func (c *conn) penalize(ctx context.Context) {
 	defer c.nc.BeginPenalty()()
 	core.Sleep(ctx, c.limits.LoginPenalty)
@@ -176,7 +176,7 @@ func (c *conn) acceptOpen(ctx context.Context, reply *wire10.Open) error {
 	}
 	c.nc.AwaitServer()
 	if err := c.client.Open(ctx, vhost); err != nil {
-		// As with RabbitMQ, there is no open, because several clients report success as soon as they receive one.
+		// As in RabbitMQ, no open frame is sent, because several clients report success as soon as they receive one.
 		c.penalize(ctx)
 		return refusal{err}
 	}

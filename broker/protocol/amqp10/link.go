@@ -17,15 +17,15 @@ type link struct {
 	// excessBytes is the memory that the client's attach uses beyond smallAttachBytes.
 	excessBytes int
 
-	// One of them is set, unless the attach was refused.
+	// Either receiver or sender is set, unless the attach was refused.
 	receiver receiver
 	sender   sender
 
 	// For a link on which the client sends.
-	creditWindow uint32    // the credit that it is granted at a time; after the opener, guarded by session.mu
+	creditWindow uint32    // credit granted at a time; guarded by session.mu once the opener returns
 	partial      *incoming // the delivery whose last frame has not arrived; used only by the reader
 
-	// Guarded by session.mu. On a link on which the client receives, the sender maintains the first two.
+	// Guarded by session.mu. If the client is the receiving end, link.sender maintains deliveryCount and credit.
 	deliveryCount, credit uint32
 	unfinished            int  // deliveries that were received and have no outcome yet
 	paused                bool // no credit is granted
@@ -45,7 +45,7 @@ type endpoint interface {
 // receiver is the server's end of a link on which the client sends.
 type receiver interface {
 	endpoint
-	// receive handles a complete delivery, which is borrowed. Unless it fails, link.finish must follow.
+	// receive handles a complete delivery and must not retain d. On success, link.finish must be called eventually.
 	receive(ctx context.Context, d *incoming) error
 }
 
@@ -54,8 +54,8 @@ type sender interface {
 	endpoint
 	// flow handles the link's part of a flow, including echo and drain.
 	flow(ctx context.Context, f *wire10.Flow) error
-	// settle handles the outcome of the deliveries with these tags, which are borrowed. state is nil if the client
-	// has settled them without an outcome.
+	// settle handles the outcome of the given deliveries and must not retain tags. state is nil if the client settled the
+	// deliveries without an outcome.
 	settle(ctx context.Context, tags []uint64, state wire10.DeliveryState) error
 	// encode appends the first sections of a message to dst, and returns the others without copying them. The writer
 	// calls it right before the write, with session.mu held.
@@ -79,7 +79,7 @@ func (s *session) attach(ctx context.Context, a *wire10.Attach, frameBytes int) 
 		return connectionErrorf(wire10.FramingError, "link handle value (%d) exceeds maximum link handle value (%d)", a.Handle, s.handleMax)
 	case s.links[a.Handle] != nil:
 		return sessionErrorf(wire10.HandleInUse, "link handle %d is already in use", a.Handle)
-	case excess > 0 && excess+s.c.excessAttachBytes() > maxExcessAttachBytes: // a refused link would keep its attach too
+	case excess > 0 && excess+s.c.excessAttachBytes() > maxExcessAttachBytes: // even a refused link would retain its attach frame
 		return sessionErrorf(wire10.ResourceLimitExceeded,
 			"the filters and properties of the connection's links need more than %d bytes of memory, not counting %d for each link; "+
 				"use shorter filters and properties, or more connections", maxExcessAttachBytes, smallAttachBytes)
@@ -165,7 +165,7 @@ func (s *session) addLink(l *link) {
 	l.grantLocked()
 }
 
-// refuse responds to an attach with a null terminus and a detach. It returns an error of a wider scope instead.
+// refuse responds to an attach with a null terminus and a detach. Session and connection errors are returned instead.
 func (l *link) refuse(ctx context.Context, err error) error {
 	s := l.s
 	l.stop(ctx, ending{err: err})
@@ -277,6 +277,6 @@ func (l *link) markDetached() {
 	if l.sender != nil {
 		s.queue.remove(l)
 		l.takeUnsettledLocked()
-		s.scheduleLocked() // other links may have waited behind it
+		s.scheduleLocked() // other links may have been queued behind this one
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// A link keeps its attach, and an anonymous relay needs no permission.
+// Each link retains its attach frame in memory, and attaching an anonymous relay requires no permission.
 func TestLargeAttachFramesAreLimitedPerConnection(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		c := r.connect()

@@ -112,7 +112,8 @@ func TestTheResponseLinkDrains(t *testing.T) {
 	})
 }
 
-// durationTokens is a backend whose tokens are lifetimes. With the prefix "read ", a token permits only reading.
+// durationTokens is an auth backend in which each token is a duration that says how long it is valid. The prefix "read "
+// makes a token read-only.
 type durationTokens struct {
 	auth.Backend
 	auth.Rights

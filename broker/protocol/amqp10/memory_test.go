@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// costlyMap returns a map with n elements of one encoded byte and 40 decoded bytes each.
+// costlyMap returns a map with n elements, each of which takes 1 byte encoded and 40 bytes decoded.
 func costlyMap(n int) wire10.Map {
 	list := make(wire10.List, n)
 	for i := range list {

@@ -25,7 +25,7 @@ const (
 // outgoing is a message for the client.
 type outgoing struct {
 	delivery core.Delivery // for sender.encode; if it has a Consumer, its byte credit is returned after the write
-	payload  []byte        // a complete encoded message instead
+	payload  []byte        // an already encoded message, used instead of delivery
 	tag      uint64        // the delivery tag, which sender.settle gets back
 	settled  bool
 }
@@ -37,7 +37,7 @@ type queued struct {
 	flow *linkFlow
 }
 
-// responseBytes is the memory of an item that no credit limits.
+// responseBytes returns the item's memory use if the item is not limited by credit.
 func (q *queued) responseBytes() int {
 	if q.flow == nil && q.payload == nil {
 		return 0
@@ -112,7 +112,7 @@ func (l *link) sendLocked(o outgoing) {
 	s := l.s
 	atOnce := o.payload != nil && s.queue.empty()
 	if l.enqueueLocked(&queued{outgoing: o, link: l}) && atOnce {
-		// A response is not dropped if its link ends right afterward.
+		// Encode the response now, so that it is not dropped if its link ends right afterward.
 		s.control.encoded = s.appendQueuedLocked(s.control.encoded, nil, time.Time{})
 		s.scheduleLocked()
 	}

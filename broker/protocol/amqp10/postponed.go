@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// A client cannot know that a link still holds its presettled messages. So its detach, end or close is postponed until
-// they are published, or until CallTimeout passes without progress. Other links and sessions continue meanwhile.
+// A client cannot tell that the server is still holding its presettled messages. A detach, end or close is therefore
+// postponed until they are published, or CallTimeout passes without progress. Other links and sessions continue.
 
 // postponed is a client's frame that waits for held messages. Only the reader uses it.
 type postponed struct {
@@ -42,7 +42,7 @@ func (s *session) blockedLinks() (links []*link) {
 	return links
 }
 
-// stopUnblockedLinks ends the other links, so that consumers get no messages while the blocked links wait.
+// stopUnblockedLinks ends the links that are not blocked, so that consumers get no messages during the wait.
 func (s *session) stopUnblockedLinks(ctx context.Context, why ending) {
 	s.c.client.Flush()
 	for _, l := range s.links {
@@ -64,8 +64,8 @@ func (c *conn) postpone(p *postponed) {
 	c.backlog.postponed = append(c.backlog.postponed, p)
 }
 
-// due reports whether the wait is over. Progress extends it. It does not time out while the reader has a wake-up to
-// handle, because that may let a link continue.
+// due reports whether the wait is over. Progress extends the deadline. The wait does not time out while the reader has a
+// pending wake-up, which may unblock a link.
 func (p *postponed) due(now time.Time, timeout time.Duration, woken bool) bool {
 	held := 0
 	for _, l := range p.links {

@@ -41,7 +41,7 @@ type publishScratch struct {
 
 func newPublisher(l *link, to address) *publisher { return &publisher{link: l, to: to} }
 
-// openPublisher takes every link on which the client sends, so it is the last opener.
+// openPublisher accepts any link on which the client sends, so it must be the last opener.
 func openPublisher(ctx context.Context, l *link) (receiver, error) {
 	s, target := l.s, l.attach.Target
 	switch {

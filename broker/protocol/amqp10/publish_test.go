@@ -186,7 +186,7 @@ func TestAnIdlePublisherIsDetachedWhenItsQueueIsDeleted(t *testing.T) {
 				c.AttachSender(uint32(handle), target)
 				expectOutcome[wire10.Accepted](t, c, c.Publish(uint32(handle), amqp10test.Data("x")))
 			}
-			c.AttachSender(2, "/queues/q") // has not published, so it can use the next queue of that name
+			c.AttachSender(2, "/queues/q") // has not published yet, so it can use the re-created queue
 			synctest.Wait()
 			old := r.Queue("/", "q")
 			must(r.Delete(t.Context(), *old, false, false, ""))

@@ -16,8 +16,8 @@ func (c *conn) origins() (connection, container string) {
 	return "connection:" + c.client.Info.ID, "container:" + c.open.ContainerID
 }
 
-// narrowRecipients applies the JMS rules that bindings cannot express. It removes from a routed message's queues the
-// subscriptions whose filters refuse it. A message for a temporary topic goes only to that topic's own subscriptions.
+// narrowRecipients applies the JMS rules that bindings cannot express. It removes a subscription from the route if its
+// filters reject the message. A message for a temporary topic goes only to that topic's own subscriptions.
 func (c *conn) narrowRecipients(pub *core.Publication) {
 	m, route := &pub.Message, &pub.Route
 	if m.Exchange != topicExchange {
@@ -62,9 +62,9 @@ func (c *conn) isOrigin(name string) bool {
 	return name == connection || name == container
 }
 
-// selectorCache holds the compiled filters of the subscriptions that a connection publishes to. They keep unselected
-// messages out of a subscription without a consumer. The consumer applies the filters too, so a filter that does not
-// fit into the cache is skipped.
+// selectorCache holds the compiled filters of the subscriptions that a connection publishes to. Filtering at publish time
+// keeps non-matching messages from piling up while a subscription has no consumer. Consumers apply the filters again, so it
+// is safe to skip a filter that does not fit in the cache.
 type selectorCache struct {
 	filters map[string]*filter.Filter // by text; nil for an invalid one
 	size    int
@@ -80,8 +80,8 @@ const (
 	selectorCacheAge = time.Minute
 )
 
-// refuses reports whether the filters with this text certainly do not select a message. A filter that calls UTC()
-// may still select it when a consumer examines it.
+// refuses reports whether the filters given by text can never match m. A filter that calls UTC() does not qualify, because it
+// may match later, when a consumer examines the message.
 func (c *selectorCache) refuses(text string, m *queue.Message) bool {
 	if text == "" {
 		return false
@@ -113,7 +113,7 @@ func (c *selectorCache) add(text string) *filter.Filter {
 	}
 	f, err := filter.Load(text, nil, c.now)
 	if err != nil {
-		f = nil // the queue was not declared by a subscriber, whose filters are checked
+		f = nil // subscribers' filters are validated, so this queue was declared some other way
 	}
 	c.filters[text], c.size = f, c.size+size
 	return f

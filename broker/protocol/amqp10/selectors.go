@@ -33,7 +33,7 @@ func applyApplicationPropertiesFilter(p *sourcePlan, value any) error {
 	return p.checkFilters()
 }
 
-// checkFilters finds an invalid filter before the attach has declared anything.
+// checkFilters validates the filters before the attach declares anything.
 func (p *sourcePlan) checkFilters() error {
 	if err := p.options.Filters.Check(); err != nil {
 		return linkErrorf(wire10.InvalidField, "%v", err)

@@ -45,7 +45,7 @@ type session struct {
 	queue      sendQueue
 	scheduled  bool               // the writer will call appendOutput
 	deliveries uint64             // the next delivery ID, without wrapping around
-	unsettled  unacked.List[link] // Tag is the delivery ID as in deliveries, and Seq is the link's tag
+	unsettled  unacked.List[link] // Tag is the unwrapped delivery ID; Seq is the link's delivery tag
 	revokedEnd uint64             // all deliveries that the server has revoked have lower IDs
 	publishes  pendingPublishes
 }

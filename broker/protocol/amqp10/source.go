@@ -13,14 +13,14 @@ import (
 // sourcePlan is the resolved source of a client's attach.
 type sourcePlan struct {
 	link    *link
-	answer  *wire10.Source      // in the answering attach
+	answer  *wire10.Source      // source for the server's attach frame
 	queue   string              // to consume from
 	options core.ConsumeOptions // Arguments is never nil
-	// subscription says that the queue belongs to a topic subscription, where distribution mode copy is not browsing.
+	// subscription is set for a topic subscription's queue, where distribution mode "copy" does not mean browsing.
 	subscription bool
 	noLocal      bool // the source has the no-local filter
-	// release undoes what a resolver has set up, after the consumer has ended or failed to start. closed says that
-	// the client sent a closing detach. It may be nil.
+	// release, if not nil, undoes a resolver's setup after the consumer has ended or failed to start. closed is true if the
+	// client sent a closing detach.
 	release func(ctx context.Context, closed bool)
 }
 
@@ -91,7 +91,7 @@ var argumentOrigins = map[string]string{
 	core.FilterArgument:         "filter",
 }
 
-// renameArgument rewrites the core's error about a consumer argument, which an AMQP 1.0 client has never sent.
+// renameArgument rewrites a core error to name the attach field instead of the consumer argument derived from it.
 func renameArgument(err error) error {
 	if err == nil {
 		return nil

@@ -14,7 +14,7 @@ import (
 type sourceFilter struct {
 	name  wire10.Symbol // its descriptor
 	code  uint64        // its numeric descriptor; 0: none
-	byKey bool          // it is also accepted without a descriptor, under its name
+	byKey bool          // also accepted without a descriptor, if its map key is the name
 	// apply gets the value without its descriptor. An error refuses the attach.
 	apply func(p *sourcePlan, value any) error
 }

@@ -43,11 +43,12 @@ type subscription struct {
 	terms
 }
 
-// terms say which messages a subscription gets. They are stored with its queue, so that any node can resume it.
+// terms defines which messages a subscription receives. It is stored with the queue, so that any node can resume the
+// subscription.
 type terms struct {
 	topic   string
 	filters string // the text of a filter.Set
-	noLocal string // the publisher whose messages it does not get: see conn.origins
+	noLocal string // publisher whose messages are excluded; see conn.origins
 	shared  bool
 }
 
@@ -59,8 +60,8 @@ func termsOf(q *topology.Queue) (t terms) {
 	return t
 }
 
-// sharedExpiry deletes a shared subscription that is not durable if it never gets its first consumer, for example
-// because that consumer's node has failed.
+// sharedExpiry is the time after which a nondurable shared subscription is deleted if no consumer ever attaches, for example
+// because the first consumer's node failed.
 const sharedExpiry = 10 * time.Minute
 
 // arguments returns the arguments of the subscription's queue, whose type must not depend on the virtual host's
@@ -195,11 +196,11 @@ func resumeSubscription(ctx context.Context, s *session, p *sourcePlan) error {
 	return p.applyOutcomes()
 }
 
-// releaseWithLink makes the end of a link release the subscription.
+// releaseWithLink arranges for the subscription to be released when the link ends.
 func (sub *subscription) releaseWithLink(p *sourcePlan) {
 	p.release = func(ctx context.Context, closed bool) {
 		if refused := p.link.sender == nil; refused && sub.created {
-			sub.discard(ctx) // the client does not know of it, so it would fill forever
+			sub.discard(ctx) // the client is unaware of the subscription, so its queue would grow forever
 		} else if err := sub.release(ctx, closed); err != nil {
 			p.link.sendError(classify(err)) // as the response to the client's detach
 		}
@@ -280,8 +281,8 @@ func (sub *subscription) deleteIfChanged(ctx context.Context, options core.Consu
 	return nil
 }
 
-// checkReplacement makes the checks that would otherwise refuse the link after the old queue is deleted. That queue
-// has the same name and type as the new one, so the same policies apply to it.
+// checkReplacement runs the link's checks early, so that the link is not refused after the old queue is deleted. The old and
+// new queues have the same name and type, so the same policies apply to both.
 func (sub *subscription) checkReplacement(ctx context.Context, old *topology.Queue, options core.ConsumeOptions) (err error) {
 	c := sub.s.c
 	c.limits.Definitions.View(func(t *topology.Topology) {

@@ -28,7 +28,7 @@ func durableSource(topic, selector string) *wire10.Source {
 	return amqp10test.Durable(amqp10test.JMSSource(topic, selector, "topic"))
 }
 
-// subscriptionQueue returns the only queue of a subscription.
+// subscriptionQueue returns the broker's only subscription queue.
 func (r *rig) subscriptionQueue() (found *topology.Queue) {
 	synctest.Wait()
 	r.View(func(t *topology.Topology) {
@@ -147,7 +147,7 @@ func TestMissingPermissionRefusesOnlyTheJMSLink(t *testing.T) {
 	})
 }
 
-// A stream would begin with the next message each time that the subscriber returns.
+// If the queue were a stream, a returning subscriber would skip the messages published while it was away.
 func TestSubscriptionIgnoresTheDefaultQueueType(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		must(r.Apply(t.Context(), topology.UpdateVHost{VHost: topology.VHost{Name: "/", DefaultQueueType: "stream"}}))
@@ -205,7 +205,7 @@ func TestOnlyItsConnectionReceivesFromATemporaryTopic(t *testing.T) {
 	})
 }
 
-// Without a first consumer, for example because its node has failed, nothing else would delete the queue.
+// If no consumer ever attaches, for example after a node failure, only the expiry deletes the queue.
 func TestSharedSubscriptionExpiresUnlessItIsDurable(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		wantCondition(t, r.jms("a").Consume(1, "s|volatile1", amqp10test.JMSSource("t", "", "topic", "shared")), "")

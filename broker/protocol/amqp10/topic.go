@@ -16,12 +16,12 @@ import (
 // topicExchange carries the JMS topics. A topic's name is a routing key.
 const topicExchange = "amq.topic"
 
-// temporaryTopicPrefix begins the name of each temporary topic, and of no other.
+// temporaryTopicPrefix is the name prefix reserved for temporary topics.
 const temporaryTopicPrefix = "jms-temporary-topic-"
 
 func isTemporaryTopic(name string) bool { return strings.HasPrefix(name, temporaryTopicPrefix) }
 
-// The capabilities with which a JMS client says what type of destination a terminus is.
+// The capabilities that JMS clients use to declare a terminus's destination type.
 const (
 	capabilityQueue          wire10.Symbol = "queue"
 	capabilityTopic          wire10.Symbol = "topic"
@@ -32,8 +32,8 @@ func isTopic(capabilities []wire10.Symbol) bool {
 	return slices.Contains(capabilities, capabilityTopic) || slices.Contains(capabilities, capabilityTemporaryTopic)
 }
 
-// scopeJMSRefusal makes a missing permission refuse only the link of a JMS client, where it would end the session.
-// Qpid JMS does not fail a pending attach when its session ends, so the application would wait forever.
+// scopeJMSRefusal narrows a JMS client's permission error from the session to the link. Qpid JMS does not fail a pending
+// attach when its session ends, so the application would wait forever.
 func (l *link) scopeJMSRefusal(err error) error {
 	if err == nil || !errors.Is(err, auth.ErrRefused) || !isJMSAttach(l.attach) {
 		return err
@@ -45,8 +45,8 @@ func (l *link) scopeJMSRefusal(err error) error {
 	return &f
 }
 
-// isJMSAttach recognizes the links of a JMS client. RabbitMQ's own clients use temporary queues too, so only the
-// link's name identifies those of Qpid JMS.
+// isJMSAttach reports whether an attach comes from a JMS client. RabbitMQ's own clients also use temporary queues, so for
+// such a queue only the link name identifies Qpid JMS.
 func isJMSAttach(a *wire10.Attach) bool {
 	var capabilities []wire10.Symbol
 	switch {
@@ -146,8 +146,8 @@ func (t temporaryTopic) close(ctx context.Context, why ending) {
 	delete(t.link.s.c.temporaryTopics, t.to.key)
 }
 
-// jmsDestination returns the destination of a message from a JMS producer that has none of its own. Such a message
-// has a plain name in its to field, and the type in an annotation. The result's kind is addressNone for other messages.
+// jmsDestination returns the destination of a message from an anonymous JMS producer. Such a message has a plain name in its
+// "to" field and the type in an annotation. For other messages, the result's kind is addressNone.
 func (s *session) jmsDestination(ctx context.Context, m *queue.Message, to []byte) (address, error) {
 	const jmsQueue, jmsTopic, jmsTemporaryTopic = 0, 1, 3
 	if len(to) == 0 || to[0] == '/' {

@@ -18,10 +18,10 @@ type transaction struct {
 	id          string
 	coordinator coordinator
 	work        *core.Transaction
-	// missing counts the deliveries that the client has begun to send, and that are not in work. A client need not
-	// wait for their outcomes, so the commit must fail if one was refused or dropped, or is incomplete.
+	// missing counts the deliveries that the client has started but that have not been added to tx.work. A client need not
+	// wait for their outcomes, so the commit must fail if any was refused, dropped or left incomplete.
 	missing     int
-	held        int  // how many of the missing deliveries their links hold because of backpressure
+	held        int  // number of missing deliveries held by backpressure
 	refused     bool // a frame was refused, or came too late
 	discharged  bool // the client has asked for the commit
 	settlements []txSettlement
@@ -35,7 +35,7 @@ type txSettlement struct {
 	answer   leader.Answer
 }
 
-// The memory that a settlement uses, and that each of its deliveries uses.
+// Memory use per settlement, and per delivery in a settlement.
 const txSettlementBytes, txTagBytes = 64, 8
 
 func (ts transactions) find(id []byte) (*transaction, error) {
@@ -179,8 +179,8 @@ func (tx *transaction) obstacle() string {
 	return ""
 }
 
-// abort is a rollback that the client has not asked for, so its requeues are not failed deliveries. A consumer of
-// message groups is detached, so that its later messages are requeued too.
+// abort is a server-initiated rollback, so its requeues do not count as failed deliveries. A consumer that uses message
+// groups is detached, so that its later messages are requeued too.
 func (tx *transaction) abort() {
 	for _, t := range tx.settlements {
 		switch k := t.consumer; {

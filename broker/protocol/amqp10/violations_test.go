@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// Each case starts with a link to the queue q on handle 0 of channel 0, and bystanders on handle 9 and channel 9.
+// Each case starts with a link to queue q on handle 0 of channel 0, plus an unrelated link (9) and session (9).
 func TestAViolationEndsOnlyItsScope(t *testing.T) {
 	type client = *amqp10test.Client
 	body := amqp10test.Data("x")

@@ -14,7 +14,7 @@ import (
 const (
 	// receiveMaximum is how many QoS 1 and 2 messages an MQTT 5.0 client may have in flight to the server.
 	receiveMaximum = 1024
-	// maxPendingAcks is more than a client of any version can wait for, because packet IDs have 16 bits.
+	// maxPendingAcks exceeds the number of acknowledgements any client can be waiting for, since packet IDs are 16 bits.
 	maxPendingAcks = 2 * math.MaxUint16
 )
 
@@ -41,7 +41,7 @@ type pendingAck struct {
 
 // exchange is an inbound QoS 2 message between PUBLISH and PUBREL.
 type exchange struct {
-	number  uint64 // its stamp in a durable session
+	number  uint64 // deduplication stamp, in a durable session
 	current bool   // it was received on this connection
 }
 
@@ -79,7 +79,7 @@ func (a *acks) expect(qos uint8, id uint16, dup bool) (r receipt, err error) {
 	ack := pendingAck{kind: packet.PUBACK, id: id}
 	if qos == 2 {
 		e, known := a.unreleased[id]
-		// The client may have finished a restored exchange after the backup, and now use its packet ID for a new message.
+		// The client may have finished this exchange after the backup was taken, and be reusing the ID for a new message.
 		if !dup && !e.current && mqttstate.IsRestored(e.number) {
 			known = false
 		}
@@ -157,8 +157,8 @@ func (a *acks) markUnroutable(tag uint64) {
 	a.at(tag).reason = packet.NoMatchingSubscribers
 }
 
-// Confirmed implements confirm.Hearer. A transient queue that is gone with its node has taken its subscribers with it,
-// so it does not fail a publish.
+// Confirmed implements confirm.Hearer. A publish does not fail if a transient queue was lost with its node, because that
+// queue's subscribers are gone too.
 func (a *acks) Confirmed(tags []uint64, err error) {
 	if err != nil && !errors.Is(err, confirm.ErrLost) {
 		for _, tag := range tags {
@@ -189,7 +189,7 @@ func (a *acks) fail(tag uint64, err error) {
 		a.refuse(tag, reason)
 		return
 	}
-	// The client reuses the packet ID after a negative PUBREC, so the record must forget it first.
+	// The client reuses the packet ID after a negative PUBREC, so remove the ID from the session record first.
 	forget := mqttstate.Update{Key: c.key, Generation: c.session.generation, Forget: []uint16{ack.id}}
 	c.server.cluster.Store.Submit(forget, func(_ mqttstate.Result, err error) {
 		if err != nil {

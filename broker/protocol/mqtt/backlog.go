@@ -8,16 +8,16 @@ import (
 )
 
 const (
-	// maxBacklogBytes limits the messages from the feed that wait for one client, whatever mailbox_soft_limit is.
+	// maxBacklogBytes limits the feed messages buffered for one client, regardless of mailbox_soft_limit.
 	maxBacklogBytes = 4 << 20
 	// busyAfter is how long a write must take before the socket counts as busy and mailbox_soft_limit applies.
 	busyAfter = 100 * time.Millisecond
-	// retainedBacklogBytes is how far retained messages are queued ahead of the socket.
+	// retainedBacklogBytes limits the bytes of retained messages queued for writing at a time.
 	retainedBacklogBytes = 256 << 10
 )
 
-// backlog bounds the messages that no queue's credit limits: those from the feed, and retained ones.
-// It is guarded by outbox.mu.
+// backlog limits the buffered feed messages and retained messages, which are not subject to queue credit. It is guarded by
+// outbox.mu.
 type backlog struct {
 	messages   int // not written yet
 	bytes      int64
@@ -26,7 +26,7 @@ type backlog struct {
 
 	held     []item // from the feed, while the outbox is paused
 	retained fifo[retainedMessage]
-	// superseded are the topics whose pending retained message is older than one that came from the feed.
+	// superseded holds the topics for which the feed has delivered a message newer than the pending retained message.
 	superseded map[string]struct{}
 }
 
@@ -95,7 +95,7 @@ func (l *backlog) resume(b *outbox, retained []retainedMessage) {
 	l.held, l.progressed = nil, time.Now()
 }
 
-// sendRetained sends retained messages as far as there is room, and reports whether none is left.
+// sendRetained sends as many retained messages as fit, and reports whether all were sent.
 func (l *backlog) sendRetained(b *outbox) bool {
 	for l.retained.len() > 0 {
 		if l.bytes > retainedBacklogBytes || (l.retained.at(0).qos > 0 && !b.hasRoom()) {

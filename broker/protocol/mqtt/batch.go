@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// batch holds the packets that wait for a commit in the meta group. It is committed before the next read from the
-// socket, so packets that arrive together share the commit. Once it has a message, later ones join it to stay in order.
+// batch holds the packets waiting for a meta group commit. It is committed before the next socket read, so packets that
+// arrive together share a commit. Once a message is in the batch, later messages are added too, to keep order.
 type batch struct {
 	messages []staged
 	update   mqttstate.Update
@@ -50,8 +50,9 @@ func (c *conn) stage(ctx context.Context, in *incoming) error {
 	return nil
 }
 
-// commit applies the batch. Retained messages are stored before they are published, so a new subscriber gets a
-// message in at least one of the two ways. They are also stored before their packet IDs, so a resend need not store them again.
+// commit applies the batch. Retained messages are stored before they are published, so a new subscriber receives each one
+// live, as a retained message, or both. They are also stored before their packet IDs are recorded, so a resend need not store
+// them again.
 func (c *conn) commit(ctx context.Context) error {
 	b := c.batch
 	if b == nil {

@@ -14,7 +14,7 @@ import (
 // A subscription is stored as a binding of the session's queue. The options use RabbitMQ's argument and its keys.
 const (
 	optionsArgument = "x-mqtt-subscription-opts"
-	// filterArgument holds a filter that the binding key does not determine, because it contains "*".
+	// filterArgument stores a filter that contains "*", which cannot be reconstructed from the binding key.
 	filterArgument = "x-mqtt-filter"
 
 	retainHandlingShift = 4
@@ -24,7 +24,7 @@ const (
 func (c *conn) binding(s *subscription, queueName string) topology.Binding {
 	converter := c.server.converter
 	b := topology.Binding{VHost: c.key.VHost, Source: converter.Exchange, Destination: queueName, RoutingKey: converter.BindingKey(s.filter)}
-	if s.share != "" { // all members share it
+	if s.share != "" { // all members use the same binding
 		return b
 	}
 	options := map[string]any{
@@ -41,8 +41,8 @@ func (c *conn) binding(s *subscription, queueName string) topology.Binding {
 	return b
 }
 
-// storedSubscriptions reads the subscriptions from a queue's bindings. qos applies to bindings without options, which
-// RabbitMQ makes for MQTT 3. If a filter has several bindings, the newest one counts.
+// storedSubscriptions reads the subscriptions from a queue's bindings. qos is the default for bindings without options, as
+// created by RabbitMQ for MQTT 3. If a filter has several bindings, the newest wins.
 func (c *conn) storedSubscriptions(queueName string, qos uint8) map[string]*subscription {
 	var bindings []*topology.Binding
 	c.server.node.Definitions.View(func(t *topology.Topology) { bindings = t.BindingsTo(c.key.VHost, queueName, false) })
@@ -90,7 +90,7 @@ func (c *conn) bind(ctx context.Context, s *subscription, queueName string) (top
 	return b, c.core.BindAlias(ctx, b, c.server.converter.RoutingKey(s.filter))
 }
 
-// unbind removes the bindings of a subscription, except for those that its replacement, which may be nil, has too.
+// unbind removes the bindings of s, except those shared with replacement, which may be nil.
 func (c *conn) unbind(ctx context.Context, s, replacement *subscription) error {
 	for _, b := range s.bindings {
 		same := func(other topology.Binding) bool { return other.Identity() == b.Identity() }
@@ -104,7 +104,7 @@ func (c *conn) unbind(ctx context.Context, s, replacement *subscription) error {
 	return nil
 }
 
-// mergeQoS0Queue moves the subscriptions of RabbitMQ's QoS 0 queue to the session's queue, and deletes it.
+// mergeQoS0Queue moves the subscriptions from RabbitMQ's QoS 0 queue to the session queue, then deletes the former.
 func (c *conn) mergeQoS0Queue(ctx context.Context, imported *topology.Queue) error {
 	name := mqttstate.QueueName(c.key.ClientID)
 	if err := c.declareQueue(ctx, name, true); err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 )
 
-// closeTimeout bounds each of two waits of a closing connection: for its publishes, and for its last output.
+// closeTimeout is how long a closing connection waits for its publishes, and then again for its final write.
 const closeTimeout = time.Second
 
 func (c *conn) handleDisconnect(p *packet.Control) error {
@@ -28,7 +28,7 @@ func (c *conn) handleDisconnect(p *packet.Control) error {
 	return errDisconnected
 }
 
-// checkExpiryChange requires permission to delete the session's queues for an expiry that ends it sooner.
+// checkExpiryChange checks that a client that shortens its session expiry may delete the session's queues.
 func (c *conn) checkExpiryChange(expiry uint32) error {
 	if expiry >= c.settings.expiry {
 		return nil
@@ -86,8 +86,8 @@ func (c *conn) farewell(cause error) []item {
 	return []item{{payload: p.Append(nil, c.version)}}
 }
 
-// cleanUp returns the unacknowledged messages and gives up the session. The client ID stays registered until then,
-// so the next connection with that ID waits for it.
+// cleanUp requeues the unacknowledged messages and releases the session. The client ID stays registered meanwhile, so the
+// next connection with that ID waits for the cleanup.
 func (c *conn) cleanUp(cause error) {
 	ctx, cancel := c.client.CallContext(context.Background())
 	defer cancel()
@@ -103,7 +103,7 @@ func (c *conn) cleanUp(cause error) {
 	}
 }
 
-// refuse reports why a client is not connected.
+// refuse reports why a connection attempt was rejected.
 func (c *conn) refuse(cause error) {
 	spoke := c.version != 0
 	c.nc.LogFailure(cause, spoke, "protocol", "MQTT", "client_id", c.key.ClientID)
@@ -128,7 +128,7 @@ func (c *conn) refuse(cause error) {
 func (c *conn) logClose(cause error) {
 	level := slog.LevelWarn
 	if cause == errDisconnected || cause == errShutdown || errors.Is(cause, errSocket) || reasonOf(cause) == packet.KeepAliveTimeout {
-		level = slog.LevelInfo // devices come and go
+		level = slog.LevelInfo // devices disconnect routinely
 	}
 	c.log(level, "MQTT connection closed", "reason", cause)
 }

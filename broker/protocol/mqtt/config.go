@@ -18,8 +18,8 @@ type Config struct {
 
 	// AllowAnonymous admits clients without credentials (mqtt.allow_anonymous).
 	AllowAnonymous bool
-	// DefaultUser and DefaultPass are the credentials of such clients. If DefaultUser is empty, they log in as the
-	// node's anonymous user (anonymous_login_user).
+	// DefaultUser and DefaultPass are the credentials used for anonymous clients. If DefaultUser is empty, these clients log
+	// in as the node's anonymous user (anonymous_login_user).
 	DefaultUser, DefaultPass string
 	// CertLogin lets clients without credentials log in as the user that their certificate names (mqtt.ssl_cert_login).
 	CertLogin bool
@@ -32,7 +32,7 @@ type Config struct {
 	LoginTimeout time.Duration
 	// MaxConnections limits the MQTT connections of this node. Zero means no limit (mqtt.max_connections).
 	MaxConnections int
-	// MaxWebConnections is the same for connections over WebSocket, which are counted separately (web_mqtt.max_connections).
+	// MaxWebConnections limits WebSocket connections, which are counted separately (web_mqtt.max_connections).
 	MaxWebConnections int
 
 	// Prefetch limits the unacknowledged QoS 1 and 2 messages that are sent to one client (mqtt.prefetch).

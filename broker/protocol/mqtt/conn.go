@@ -19,7 +19,7 @@ import (
 const (
 	// stopGrace is how long a connection that was told to stop may finish the packets that it has received.
 	stopGrace = time.Second
-	// lastReadTimeout is how long it then waits for a last packet, which may be a DISCONNECT that cancels the will.
+	// lastReadTimeout is how long a stopping connection waits for a last packet. A DISCONNECT would cancel the will.
 	lastReadTimeout = 10 * time.Millisecond
 )
 
@@ -35,7 +35,7 @@ type conn struct {
 	version      packet.Version
 	settings     clientSettings
 	registration registration
-	admitted     *atomic.Int64 // the connection count that includes this one
+	admitted     *atomic.Int64 // the counter that this connection was added to
 
 	// Used only by the connection's goroutine.
 	in        input
@@ -74,7 +74,7 @@ func (c *conn) serve(node context.Context) {
 	defer context.AfterFunc(node, func() { c.stop(errShutdown) })()
 
 	var started context.Context
-	cause := errors.New("internal error") // stays after a panic
+	cause := errors.New("internal error") // used if there is a panic
 	defer func() { c.close(cause, started != nil) }()
 	cause = onOwnStack(func() (err error) {
 		started, err = c.connect(ctx)
@@ -196,7 +196,7 @@ func (c *conn) handleControl(ctx context.Context, t packet.Type, body []byte) er
 	return packet.Errorf(packet.ProtocolError, "a connected client must not send %v", t)
 }
 
-// stop makes the connection close for a reason of the server's. The first reason counts. Any goroutine may call it.
+// stop begins a server-initiated close. Only the first reason is kept. Any goroutine may call it.
 func (c *conn) stop(reason error) {
 	if first := reason; c.stopping.CompareAndSwap(nil, &first) {
 		time.AfterFunc(stopGrace, c.abort)

@@ -116,7 +116,7 @@ func (c *conn) applyConnect(p *packet.Connect) error {
 
 var protocolLabels = map[packet.Version]string{packet.V31: "mqtt310", packet.V311: "mqtt311", packet.V5: "mqtt50"}
 
-// describe fills in what operators see of the connection.
+// describe fills in the connection details shown to operators.
 func (c *conn) describe(p *packet.Connect) {
 	info := &c.client.Info
 	info.Protocol, info.ProtocolLabel = "MQTT "+strings.ReplaceAll(p.Version.String(), ".", "-"), protocolLabels[p.Version]

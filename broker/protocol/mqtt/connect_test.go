@@ -156,7 +156,7 @@ func TestVHostSelection(t *testing.T) {
 	})
 }
 
-// tokens is a backend whose tokens are durations.
+// tokens is an auth backend that parses each token as a duration.
 type tokens struct {
 	auth.Backend
 	auth.Rights

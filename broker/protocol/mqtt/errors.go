@@ -89,7 +89,7 @@ func requeueAfter(cause error) leader.Answer {
 
 func denied(err error) bool { return reasonOf(err) == packet.NotAuthorized }
 
-// reasonString returns the property for a text, unless that would make the packet too large for the client.
+// reasonString returns text as a Reason String property, unless the packet would then be too large for the client.
 func reasonString(text string, maxPacketSize int) packet.Properties {
 	const maxText, overhead = 1024, 16
 	text = strings.ReplaceAll(strings.ToValidUTF8(text[:min(len(text), maxText)], ""), "\x00", "")

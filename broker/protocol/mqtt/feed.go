@@ -19,7 +19,7 @@ const (
 	feedCredit = 1 << 20
 	// feedMaxBytes limits a feed's queue. If the node cannot keep up, the oldest messages are dropped.
 	feedMaxBytes = 64 << 20
-	// feedMaxLength does the same for small messages.
+	// feedMaxLength limits the number of messages in a feed's queue, which matters for small messages.
 	feedMaxLength = 1_000_000
 )
 

@@ -20,8 +20,8 @@ type feedBinding struct {
 	linger      *time.Timer // runs while there are no users
 }
 
-// A new key is bound in a wider form once that form would cover this many of the existing bindings. The subscriptions
-// devices/1/cmd, devices/2/cmd and so on thus end in the one binding devices.*.cmd.
+// A new key is widened with a wildcard once the wider key would cover this many existing bindings. For example, subscriptions
+// to devices/1/cmd, devices/2/cmd and so on eventually share the binding devices.*.cmd.
 const (
 	widenWordAt   = 16  // one word becomes *
 	widenPrefixAt = 256 // the words after a prefix become #

@@ -22,7 +22,7 @@ type feeds struct {
 	tasks   sync.WaitGroup
 }
 
-// subscribe adds a filter to the feed of the connection's virtual host. It returns when all nodes route to it.
+// subscribe adds a filter to the feed of the connection's virtual host, and waits until all nodes have the binding.
 func (fs *feeds) subscribe(ctx context.Context, c *conn, filter string) (*feedEntry, error) {
 	f, b := fs.acquire(c.key.VHost, fs.server.converter.BindingKey(filter))
 	e := &feedEntry{feed: f, conn: c, filter: filter, binding: b}
@@ -42,7 +42,8 @@ func (fs *feeds) subscribe(ctx context.Context, c *conn, filter string) (*feedEn
 	return e, nil
 }
 
-// acquire returns a binding that covers a key, and counts one more user of it. It starts to create what is missing.
+// acquire returns a binding that covers key and increments its reference count. If the feed or binding does not exist,
+// acquire starts creating it.
 func (fs *feeds) acquire(vhost, key string) (*feed, *feedBinding) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
@@ -117,7 +118,7 @@ func (fs *feeds) release(f *feed, b *feedBinding) {
 	b.linger = timer
 }
 
-// drop removes a binding, and the feed with its last one. The caller holds fs.mu.
+// drop removes a binding, and removes the feed if that was its last binding. The caller holds fs.mu.
 func (fs *feeds) drop(f *feed, b *feedBinding) {
 	if fs.byVHost[f.vhost] != f || !f.bindings.has(b) {
 		return

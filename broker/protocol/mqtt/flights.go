@@ -11,9 +11,9 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 )
 
-// queueIDs is the number of packet IDs, from 1, that belong to the session's queue. They follow from the sequence
-// numbers, so a resumed session uses the same ones. The rest are local: they are for messages whose delivery ends
-// with the connection.
+// queueIDs is the number of packet IDs, starting at 1, reserved for the session's queue. They are derived from sequence
+// numbers, so a resumed session uses the same IDs. The remaining "local" IDs are for deliveries that do not outlive the
+// connection.
 const queueIDs = 3 << 14
 
 func queueID(seq uint64) uint16 { return uint16((seq-1)%queueIDs) + 1 }
@@ -38,7 +38,7 @@ type flight struct {
 	lease *leader.Lease
 	qos   uint8
 	step  step
-	held  bool // the queue has delivered it to this connection; false if only the record knows of it
+	held  bool // delivered to this connection by the queue; false if known only from the session record
 	noted bool // the record lists it as released or pinned
 }
 
@@ -72,7 +72,7 @@ func (b *outbox) addFlight(id uint16, f flight) {
 	}
 }
 
-// acknowledged handles PUBACK, PUBREC and PUBCOMP. The next flush sends the messages that it makes room for.
+// acknowledged handles PUBACK, PUBREC and PUBCOMP. The next flush fills the freed in-flight slots.
 func (b *outbox) acknowledged(ack *packet.Ack) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -30,7 +30,7 @@ type handoverState struct {
 	running   bool
 	unclaimed seqSet // redelivered messages that no other session has claimed, and that are sent directly
 	retried   seqSet // messages that are pending again after a failed handover, and may have a claim
-	// progress counts the messages that the session's queue has sent. In a shared source, it is the count at the last handover.
+	// progress counts the messages sent by the session's queue. A shared source stores the count as of its last handover.
 	progress int
 }
 
@@ -143,7 +143,7 @@ func (s *source) claimKey(t *transfer) mqttstate.Delivery {
 	return mqttstate.Delivery{Queue: s.subscriber.Queue.ID, Seq: t.delivery.Seq}
 }
 
-// unclaim does not wait. A claim that stays behind is harmless, and the meta group bounds their number.
+// unclaim removes a claim asynchronously. Leftover claims are harmless, and the meta group limits their number.
 func (s *source) unclaim(share *subscription, t *transfer) {
 	c := s.box.conn
 	c.server.cluster.Store.Submit(mqttstate.Unclaim{VHost: c.key.VHost, Name: share.share, Filter: share.filter, Delivery: s.claimKey(t)}, nil)
@@ -168,7 +168,7 @@ func (s *source) address(t *transfer, share *subscription, own bool) bool {
 	return true
 }
 
-// memberOptions returns another session's options for a shared subscription, or those for plain QoS 2 if it has left.
+// memberOptions returns another member's options for a shared subscription, or plain QoS 2 if that member has left.
 func (s *Server) memberOptions(member mqttstate.Key, share *subscription) *subscription {
 	found := &subscription{options: 2}
 	s.cluster.Store.Read(func(state *mqttstate.State) {
@@ -199,7 +199,7 @@ func (s *source) finishHandover(transfers []*transfer) {
 		} else if grouped && t.outcome == leader.Interrupt && !t.delivery.Lease.Expired(time.Now()) {
 			t.delivery.Redelivered = true
 			s.handover.retried.add(t.delivery.Seq)
-			pending.push(t.delivery) // to try again, because the other pending messages would overtake a requeued one
+			pending.push(t.delivery) // retry locally: if it were requeued, the other pending messages would overtake it
 		} else {
 			s.discard(&t.delivery, leader.Interrupt)
 		}
@@ -212,8 +212,8 @@ func (s *source) finishHandover(transfers []*transfer) {
 	b.pump()
 }
 
-// returnPending gives back the messages that were not sent. One that may have a claim is flagged as redelivered, so
-// that the next member looks for the claim.
+// returnPending requeues the unsent messages. Messages that may have been claimed are flagged as redelivered, so that the
+// next member checks for a claim.
 func (s *source) returnPending() {
 	for s.pending.len() > 0 {
 		seq, outcome := s.pending.pop().Seq, leader.Unseen

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	smallBuffer = 256      // all that an idle connection keeps
+	smallBuffer = 256      // buffer size for an idle connection
 	largeBuffer = 32 << 10 // pooled, for a busy connection
 	// shrinkAfter is how long a connection may be silent before it gives up its large buffer.
 	shrinkAfter = 100 * time.Millisecond
@@ -34,7 +34,7 @@ type input struct {
 	small    [smallBuffer]byte
 }
 
-// next returns the next complete packet, or false if fill must be called first. Bodies are valid until then.
+// next returns the next complete packet, or false if fill must be called first. body is valid until the next fill.
 func (in *input) next() (h packet.Header, body []byte, ok bool, err error) {
 	in.want = 0
 	if h, ok, err = packet.ParseHeader(in.version, in.data); !ok {
@@ -104,8 +104,8 @@ func (in *input) makeRoom() error {
 	return nil
 }
 
-// grow enlarges the buffer of an oversized packet in step with the data that has arrived, so a client cannot
-// claim memory with a length alone.
+// grow enlarges the buffer for an oversized packet as data arrives, so that a client cannot force a large allocation just by
+// announcing a large length.
 func (in *input) grow() error {
 	if len(in.data) < cap(in.data) {
 		return nil

@@ -14,7 +14,7 @@ func TestIncompletePacketTimesOutWithoutKeepAlive(t *testing.T) {
 		publish := mc.Publish(1, "t", string(make([]byte, 64<<10)), 1).Append(nil, packet.V5)
 		time.Sleep(time.Hour) // silence between packets is fine
 		for rest := publish; len(rest) > 0; rest = rest[min(len(rest), 20<<10):] {
-			time.Sleep(50 * time.Second) // and so is a slow packet that makes progress
+			time.Sleep(50 * time.Second) // a slow packet is fine as long as it makes progress
 			c.write(rest[:min(len(rest), 20<<10)])
 		}
 		if p := c.next(); p.Type != packet.PUBACK {

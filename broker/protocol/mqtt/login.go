@@ -73,7 +73,7 @@ func (c *conn) applyAuthMethod(p *packet.Connect) error {
 	if string(method.Value) != tokenMethod {
 		return packet.Errorf(packet.BadAuthenticationMethod, "authentication method %.64q is not supported; use %s, or none", method.Value, tokenMethod)
 	}
-	c.settings.tokenAuth, p.HasUser = true, true // a token names its own user
+	c.settings.tokenAuth, p.HasUser = true, true // the token contains the user name
 	if token, ok := p.Properties.Find(packet.AuthenticationData); ok {
 		p.Password = string(token.Value)
 	}
@@ -105,7 +105,7 @@ func (c *conn) attempt(p *packet.Connect) (auth.Attempt, error) {
 	return a, nil
 }
 
-// selectVHost follows RabbitMQ's order. It returns the user name without a "vhost:" prefix that was used.
+// selectVHost picks the virtual host using RabbitMQ's precedence. If it uses a "vhost:" prefix, it strips it from name.
 func (c *conn) selectVHost(user, certName string) (vhost, name string) {
 	_, port, _ := net.SplitHostPort(c.nc.LocalAddr().String())
 	byPort, mapped := c.server.mapping(portMapping, port)

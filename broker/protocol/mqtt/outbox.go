@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/broker/leader"
 )
 
-// outbox decides which messages a client is sent, and when. They come from the session's queue, the queues of shared
-// subscriptions, the feed, and the retained store.
+// outbox decides which messages to send to a client, and when. Messages come from the session's queue, shared subscription
+// queues, the feed, and the retained store.
 type outbox struct {
 	conn *conn
 
@@ -128,7 +128,7 @@ func (b *outbox) close() {
 	b.countSubscriber()
 }
 
-// release returns the unacknowledged messages to their queues. It follows close, and the end of the connection's tasks.
+// release requeues the unacknowledged messages. Call it after close, once the connection's tasks have ended.
 func (b *outbox) release(ctx context.Context, requeue leader.Answer) (err error) {
 	b.mu.Lock()
 	for _, f := range b.flights {

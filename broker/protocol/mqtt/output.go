@@ -26,7 +26,7 @@ type item struct {
 	topic       string
 	properties  packet.Properties
 	payload     []byte
-	from        *source // nil for a message that no credit limits, which counts as backlog
+	from        *source // nil if the message is charged to the backlog instead of a source's credit
 	cost        int64   // bytes charged to the source's credit or to the backlog
 }
 
@@ -106,7 +106,7 @@ func (o *output) Encode(out *socket.Output, it *item) {
 	}
 }
 
-// addAlias gives the first topics of a connection an alias each, and leaves out a topic whose alias the client knows.
+// addAlias assigns aliases to a connection's first topics, and omits the topic if the client already knows its alias.
 func (o *output) addAlias(p *packet.Publish, topic string) {
 	const aliasBytes, growth = 3, 5 // size of the property, and maximum growth of two length fields
 	if o.maxAliases == 0 || len(topic) <= aliasBytes {

@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/packet"
 )
 
-// takeoverTimeout bounds the wait for the previous connection of a client ID to clean up. The new connection is safe
-// without it, because the record fences the old one.
+// takeoverTimeout limits the wait for the previous connection with the same client ID to clean up. It is safe to proceed
+// after the timeout, because the session record fences the old connection.
 const takeoverTimeout = 2 * time.Second
 
 // registry holds this node's connections by client ID.
@@ -28,8 +28,8 @@ type registration struct {
 	done chan struct{} // closed when the connection has cleaned up
 }
 
-// takeOver makes c the only connection with its client ID on all nodes that respond. generated says that the ID is
-// known to be unique.
+// takeOver closes all other connections with c's client ID, on every node that responds. generated is true if the ID is known
+// to be unique.
 func (s *Server) takeOver(ctx context.Context, c *conn, generated bool) error {
 	r := &s.clients
 	const tieBreak = 1<<10 - 1
@@ -54,8 +54,8 @@ func (s *Server) takeOver(ctx context.Context, c *conn, generated bool) error {
 	return c.stopReason()
 }
 
-// Yield closes this node's connection with a client ID, for a new connection on another node, and waits until it has
-// cleaned up. It returns false if the connection is itself taking over the ID with a higher rank.
+// Yield closes the local connection with clientID in favor of a new connection on another node, and waits for the cleanup. It
+// returns false if the local connection is also taking over the ID and has a higher rank.
 func (s *Server) Yield(ctx context.Context, vhost, clientID string, rank uint64) bool {
 	r := &s.clients
 	r.mu.Lock()
@@ -94,7 +94,7 @@ func (r *registry) remove(c *conn) {
 	close(c.registration.done)
 }
 
-// evict stops a connection that has lost its record.
+// evict stops a connection that no longer owns its session record.
 func (r *registry) evict(e mqttstate.Eviction) {
 	r.mu.Lock()
 	old := r.conns[e.Key]

@@ -47,9 +47,9 @@ func (c *conn) appendRetained(ctx context.Context, list []retainedMessage, s *su
 	return list, nil
 }
 
-// enqueueRetained puts a durable session's retained messages with QoS 1 and 2 into its queue, so that their delivery
-// survives the connection. It returns the other messages, which are sent from memory. During a resource alarm that is
-// all of them, because a subscriber that waited could not drain its queue.
+// enqueueRetained puts QoS 1 and 2 retained messages into a durable session's queue, so that their delivery survives a
+// disconnect. It returns the rest, to be sent from memory. During a resource alarm it returns all messages, because a
+// subscriber blocked on the alarm could not drain its queue.
 func (c *conn) enqueueRetained(ctx context.Context, list []retainedMessage) (others []retainedMessage, err error) {
 	if !c.session.durable || len(list) == 0 {
 		return list, nil
@@ -57,7 +57,7 @@ func (c *conn) enqueueRetained(ctx context.Context, list []retainedMessage) (oth
 	copies := c.newCopier(len(list))
 	for _, r := range list {
 		if r.qos == 0 || c.queueHasAlarm() {
-			r.qos = min(r.qos, 1) // the next connection could not finish a QoS 2 exchange
+			r.qos = min(r.qos, 1) // a later connection would be unable to finish a QoS 2 exchange
 			others = append(others, r)
 			continue
 		}

@@ -232,7 +232,7 @@ func (c *client) expect(want ...string) (p mc.Packet) {
 	return p
 }
 
-// expectOnly is expect, and then checks that the connection stays open and silent.
+// expectOnly calls c.expect, then checks that the connection stays open and receives nothing more.
 func (c *client) expectOnly(want ...string) {
 	c.t.Helper()
 	c.expect(want...)

@@ -14,12 +14,12 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// willTimeout bounds the wait for the will of the previous connection, which should precede the new one's messages.
+// willTimeout limits how long a new connection waits for its predecessor's will to be published first.
 const willTimeout = 2 * time.Second
 
 // session is a connection's state for the MQTT session that it owns.
 type session struct {
-	// generation fences the commands for the record. It is 0 without a record, and is set before any task needs it.
+	// generation is the fencing token for session record updates, or 0 without a record. It is set before tasks use it.
 	generation uint64
 	durable    bool // the session's state is replicated, because it was resumed or outlives the connection
 	producer   queue.ProducerID
@@ -118,7 +118,7 @@ func (c *conn) shortens(record *mqttstate.Session) bool {
 	return c.session.cleanStart || s.expiry == 0 || (record != nil && s.expiry < min(record.Expiry, c.server.cfg.MaxSessionExpiry))
 }
 
-// storedQueues lists the queues that the end of the session can delete. record may be nil.
+// storedQueues lists the queues that may be deleted when the session ends. record may be nil.
 func (c *conn) storedQueues(record *mqttstate.Session) (names []string) {
 	for _, name := range [...]string{mqttstate.QueueName(c.key.ClientID), qos0QueueName(c.key.ClientID)} {
 		if c.durableQueue(name) != nil {
@@ -193,7 +193,7 @@ func (c *conn) update(ctx context.Context, u mqttstate.Update) error {
 	return err
 }
 
-// submit is update without the wait. A failure closes the connection.
+// submit is like c.update, but does not wait. A failure closes the connection.
 func (c *conn) submit(u mqttstate.Update) {
 	u.Key, u.Generation = c.key, c.session.generation
 	c.server.cluster.Store.Submit(u, func(_ mqttstate.Result, err error) {
@@ -235,8 +235,8 @@ func (c *conn) mayPublishWill() bool {
 	return err == nil
 }
 
-// dropRevokedWill removes the will from the record if the user may no longer publish it. If this node failed, the
-// will would otherwise be released, and retained if it has the flag.
+// dropRevokedWill removes the will from the session record if the user may no longer publish it. Otherwise a failure of this
+// node would trigger the will, and store it as a retained message if its retain flag is set.
 func (c *conn) dropRevokedWill() {
 	s := &c.session
 	if s.generation == 0 || s.dropWill || c.settings.willTopic == "" || c.mayPublishWill() {
@@ -254,7 +254,7 @@ func (c *conn) awaitWills(ctx context.Context) {
 	}
 }
 
-// closeSession gives up the record, which releases the will. The Store retries the command even after ctx ends.
+// closeSession releases the session record, which triggers the will. The Store keeps retrying even after ctx ends.
 func (c *conn) closeSession(ctx context.Context) error {
 	s := &c.session
 	if s.generation == 0 {
@@ -272,7 +272,7 @@ func (c *conn) closeSession(ctx context.Context) error {
 	}
 }
 
-// unlessFenced hides the error of a connection that has lost its record. The new owner finishes its work.
+// unlessFenced returns err, or nil if the connection has lost its session record. The new owner finishes the work.
 func unlessFenced(err error) error {
 	if errors.Is(err, mqttstate.ErrFenced) {
 		return nil

@@ -13,21 +13,21 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// sweepDelay lets the completions of many messages share one change of the record.
+// sweepDelay is the delay used to batch many completed messages into one session record update.
 const sweepDelay = 50 * time.Millisecond
 
-// sessionQueue is the source of a session's own queue. It is guarded by outbox.mu.
+// sessionQueue consumes from a session's own queue. It is guarded by outbox.mu.
 //
-// In a durable session, the record notes two kinds of messages. A released one has had its PUBREC, and must get PUBREL
-// in place of PUBLISH. A pinned one was in flight when the subscriptions changed, and must keep its QoS. A note is
-// removed only when its message is known to have left the queue.
+// A durable session's record keeps a note for two kinds of messages. A released message has been acknowledged with PUBREC, so
+// PUBREL must be resent instead of PUBLISH. A pinned message was in flight when the subscriptions changed, and must keep its
+// QoS. A note is removed only when its message is known to have left the queue.
 type sessionQueue struct {
 	*source
 
-	// resuming is true until the first message that no earlier connection can have sent. Later messages that are
-	// flagged as redelivered are new to the client, unless source.absorb knows them.
+	// resuming is true while arriving messages may have been sent by an earlier connection. After that, even messages flagged
+	// as redelivered are new to the client, unless source.absorb recognizes them.
 	resuming bool
-	before   *subscriptions   // the table at CONNECT, if it has changed while resuming
+	before   *subscriptions   // subscriptions as of CONNECT, if they changed while resuming
 	pinned   map[uint64]uint8 // QoS by sequence number, of the pinned messages that are not sent yet
 
 	acknowledged []completion        // noted messages whose acknowledgement may not be committed yet
@@ -35,8 +35,8 @@ type sessionQueue struct {
 	gone         []uint64            // noted messages that have left the queue
 	sweeping     bool
 
-	// floor is the lowest message that was sent and can still be redelivered, as far as is known. A packet ID is
-	// reused only when its previous message is below the floor. It is 0 until a message has been sent.
+	// floor is the lowest sequence number that was sent and may still be redelivered, or 0 before the first send. A packet ID
+	// is reused only when the last message that used it is below the floor.
 	floor     uint64
 	nextFloor uint64 // for the next sweep
 }
@@ -48,7 +48,7 @@ type completion struct {
 
 // openQueue starts to consume from the session's queue. record is nil unless the session is being resumed.
 func (c *conn) openQueue(ctx context.Context, name string, record *mqttstate.Session) error {
-	// Twice the window keeps the next messages at hand while the client acknowledges.
+	// Prefetch twice the window, so that more messages are ready as soon as the client acknowledges.
 	s, err := c.newSource(ctx, name, core.ConsumeOptions{Exclusive: true, Prefetch: 2 * c.settings.window})
 	if err != nil {
 		return err
@@ -64,7 +64,7 @@ func (c *conn) openQueue(ctx context.Context, name string, record *mqttstate.Ses
 	return nil
 }
 
-// restore takes over the record's notes. Notes for another queue belong to one that was deleted.
+// restore loads the notes from the session record. Notes with a different queue ID are left from a deleted queue.
 func (q *sessionQueue) restore(record *mqttstate.Session) {
 	q.pinned = make(map[uint64]uint8, len(record.Pinned))
 	for _, p := range record.Pinned {
@@ -101,8 +101,8 @@ func (q *sessionQueue) markUncertain(seq uint64) {
 	q.uncertain[seq] = struct{}{}
 }
 
-// arrived resolves uncertain notes. The queue delivers in order, so lower messages that it has skipped are gone. Only a
-// message from MQTT proves that, because others can have a higher priority.
+// arrived resolves the entries in q.uncertain. The queue delivers in order, so any skipped lower sequence numbers have left
+// the queue. This holds only if d was published over MQTT, because other messages can have a higher priority.
 func (q *sessionQueue) arrived(d *leader.Delivery) {
 	if len(q.uncertain) == 0 {
 		return
@@ -147,7 +147,7 @@ func (q *sessionQueue) send(d *leader.Delivery) bool {
 	return true
 }
 
-// grant matches a message against the subscriptions. Bindings match more than their filters do, so some match none.
+// grant matches a message against the subscriptions. Bindings are broader than filters, so there may be no match.
 func (q *sessionQueue) grant(d *leader.Delivery, m *convert.Message, dup bool) grant {
 	c := q.box.conn
 	if m.Direct.Queue == q.subscriber.Queue.ID {
@@ -187,8 +187,8 @@ func (q *sessionQueue) idIsFree(seq uint64) bool {
 	return false
 }
 
-// completed reports that the client is done with a noted message. settled is false if the queue has not delivered it
-// to this connection.
+// completed records that the client has finished acknowledging a released or pinned message. settled is false if the queue
+// has not delivered the message to this connection.
 func (q *sessionQueue) completed(seq uint64, lease *leader.Lease, settled bool) {
 	switch {
 	case !q.box.conn.session.durable:
@@ -275,8 +275,8 @@ func (q *sessionQueue) removals(n int, floor uint64) mqttstate.Update {
 	return u
 }
 
-// pinInFlight precedes the removal or change of a subscription, while the outbox is paused. Messages that were sent
-// under it must keep their QoS if they are sent again (MQTT 5.0, 3.10.4).
+// pinInFlight is called, with the outbox paused, before a subscription is removed or changed. Messages sent under the old
+// subscription must keep their QoS if they are resent (MQTT 5.0, 3.10.4).
 func (c *conn) pinInFlight(ctx context.Context) error {
 	b, q := &c.box, c.box.queue
 	if q == nil || !c.session.durable {

@@ -15,8 +15,8 @@ func (s *subscription) asShare() []mqttstate.Share {
 	return []mqttstate.Share{{Name: s.share, Filter: s.filter, Options: uint8(s.options), ID: s.id}}
 }
 
-// joinShare makes the session a member of a shared subscription, or changes the options of old. The membership is
-// recorded first, because the queue is deleted when it has no members.
+// joinShare adds the session to a shared subscription, or updates the options of its existing membership, old. The membership
+// is recorded first, because a shared queue without members is deleted.
 func (c *conn) joinShare(ctx context.Context, old, s *subscription) error {
 	if c.session.generation == 0 {
 		if _, err := c.openRecord(ctx, mqttstate.Open{IfAbsent: true}); err != nil {
@@ -38,7 +38,7 @@ func (c *conn) joinShare(ctx context.Context, old, s *subscription) error {
 	return nil
 }
 
-// prepareHandovers gives the session a queue, if it will move the messages of s there.
+// prepareHandovers ensures that the session has its own queue, if messages from s will be moved into it.
 func (c *conn) prepareHandovers(ctx context.Context, s *subscription) error {
 	if !c.session.durable || s.options.QoS() < 2 {
 		return nil
@@ -69,8 +69,8 @@ func (c *conn) openShare(ctx context.Context, s *subscription) (err error) {
 	return nil
 }
 
-// confirmMembership precedes the first binding of a shared queue. If the session was ended before the queue was
-// declared, the queue has no member whose leaving would delete it, and must not collect messages.
+// confirmMembership runs before a shared queue is first bound. If the session ended before the queue was declared, the queue
+// has no members and would never be deleted, so it must not collect messages.
 func (c *conn) confirmMembership(ctx context.Context, s *subscription, queueName string) error {
 	if c.server.bound(new(c.binding(s, queueName))) {
 		return nil
@@ -111,7 +111,7 @@ func (s *source) sharedGrant(d *leader.Delivery, m *convert.Message) (g grant) {
 	return g
 }
 
-// sendShared deals with the first pending message of a shared subscription, and reports whether it could.
+// sendShared tries to process a shared subscription's first pending message, and reports whether it succeeded.
 func (s *source) sendShared(d *leader.Delivery) bool {
 	if s.handover.running {
 		return false

@@ -16,11 +16,11 @@ import (
 
 const (
 	consumerTag = "mqtt"
-	// attachTimeout bounds the wait for a queue's leader, or for the consumer of the previous connection to go. It is
-	// longer than a leader takes to drop the consumers of an unreachable node.
+	// attachTimeout limits the wait for a queue leader, or for the previous connection's consumer to be removed. It exceeds
+	// the time a leader needs to drop the consumers of an unreachable node.
 	attachTimeout = time.Minute
 	attachRetry   = 20 * time.Millisecond
-	// qos0Credit is added to a source's credit once it has a QoS 0 message, which the client's window does not limit.
+	// qos0Credit is extra credit for a source that has seen a QoS 0 message. The client's window does not apply to QoS 0.
 	qos0Credit = 256
 )
 
@@ -191,7 +191,7 @@ func (s *source) findFlight(d *leader.Delivery) (uint16, flight, bool) {
 	return 0, flight{}, false
 }
 
-// sendNext deals with the first pending message, and reports whether it could.
+// sendNext tries to process the first pending message, and reports whether it succeeded.
 func (s *source) sendNext() bool {
 	if s.sub == nil || s.pending.len() == 0 || s.leaving {
 		return false

@@ -46,7 +46,7 @@ func (c *conn) handleSubscribe(ctx context.Context, p *packet.Subscribe) error {
 	return fatal
 }
 
-// parseFilters returns a subscription for each filter of the packet. A filter that is merely too long fails later, on its own.
+// parseFilters returns a subscription for each filter in the packet. An overlong filter is rejected individually later.
 func (c *conn) parseFilters(p *packet.Subscribe) ([]*subscription, error) {
 	subs := make([]*subscription, len(p.Filters))
 	for i, f := range p.Filters {
@@ -69,7 +69,7 @@ func (c *conn) parseFilters(p *packet.Subscribe) ([]*subscription, error) {
 	return subs, nil
 }
 
-// subscriptionError returns the error of one filter if it closes the connection.
+// subscriptionError returns a filter's error if the error must close the connection, and nil otherwise.
 func (c *conn) subscriptionError(err error) error {
 	if reasonOf(err) == packet.TopicFilterInvalid || (denied(err) && !c.server.cfg.DisconnectOnUnauthorized) {
 		c.deny("subscription", err)
@@ -101,7 +101,7 @@ func (c *conn) subscribe(ctx context.Context, s *subscription, retained []retain
 	return c.appendRetained(ctx, retained, s)
 }
 
-// replace starts s before it ends old, which may be nil, so no message is missed in between.
+// replace starts subscription s before ending the old one (which may be nil), so that no message is missed.
 func (c *conn) replace(ctx context.Context, old, s *subscription) (err error) {
 	switch {
 	case s.share != "":
@@ -178,7 +178,7 @@ func (c *conn) declareQueue(ctx context.Context, name string, durable bool) erro
 	return quotaError(err)
 }
 
-// quotaError gives the failed declaration of a new queue its reason code. Its only precondition is a queue limit.
+// quotaError adds the reason code to an error from declaring a new queue. Only a queue limit can fail a precondition.
 func quotaError(err error) error {
 	if errors.Is(err, topology.ErrPreconditionFailed) {
 		return packet.Errorf(packet.QuotaExceeded, "%s", core.Classify(err).Text)

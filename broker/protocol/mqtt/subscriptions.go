@@ -50,13 +50,13 @@ func (ids *subscriptionIDs) appendTo(p packet.Properties) packet.Properties {
 // grant says how a message is delivered, according to all subscriptions that match it.
 type grant struct {
 	matched bool
-	queued  bool // one of them uses a queue, whose copy of the message is then the one to deliver
+	queued  bool // a matching subscription uses a queue, so the queue's copy is delivered
 	qos     uint8
 	retain  bool
 	ids     subscriptionIDs
 }
 
-// add includes a subscription whose filter matches m. own says that the session itself has published m.
+// add merges in a subscription whose filter matches m. own is true if this session published m.
 func (g *grant) add(s *subscription, m *convert.Message, own bool) {
 	if own && s.options.Has(packet.NoLocal) {
 		return

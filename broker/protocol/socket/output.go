@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	flushBytes    = 64 << 10  // gathered before a write
+	flushBytes    = 64 << 10  // bytes to buffer before writing
 	maxKeptBytes  = 512 << 10 // a larger buffer is not recycled
 	maxCopyBytes  = 256 << 10 // a larger body is written without a copy
 	deadlineBytes = 256 << 10 // the most that a client must read within one write timeout
@@ -20,7 +20,7 @@ const (
 // Output gathers encoded packets for one write.
 type Output struct {
 	B   []byte    // an Encoder appends to it
-	Now time.Time // about when B will be written, for core.Delivery.MayBeDuplicate
+	Now time.Time // approximate write time of B, for core.Delivery.MayBeDuplicate
 
 	conn    net.Conn
 	client  *core.Client
@@ -43,7 +43,7 @@ func (o *Output) free() {
 	}
 }
 
-// Body appends a message body. A large one is written at once instead, so that slow clients do not each hold a copy.
+// Body appends a message body. A large body is written directly, to avoid keeping a copy for each slow client.
 func (o *Output) Body(body []byte) {
 	if len(body) <= maxCopyBytes {
 		o.B = append(o.B, body...)

@@ -25,8 +25,8 @@ const (
 	PacketProgress = 16 << 10
 )
 
-// lastCheck is the timeout of one more read after a silence. If this process was paused, the client's data is
-// already in the socket.
+// lastCheck is the timeout for a final read before a client is considered idle. If this process was paused, the client's data
+// may already be waiting in the socket.
 const lastCheck = 50 * time.Millisecond
 
 // Reader reads a client's socket on the client's goroutine.
@@ -39,7 +39,7 @@ type Reader struct {
 	// not penalized for backpressure. Zero means none.
 	IdleTimeout time.Duration
 
-	// Since the current packet began or last made progress. Only time in ReadMore counts.
+	// Measured since the current packet began or last made progress. Only time spent in ReadMore counts.
 	waited   time.Duration
 	received int
 }
@@ -47,7 +47,7 @@ type Reader struct {
 // BeginPacket restarts the timeout of ReadMore. The front end calls it after each complete packet.
 func (r *Reader) BeginPacket() { r.waited, r.received = 0, 0 }
 
-// ReadMore is Read for the rest of an incomplete packet. Unless there is a Deadline, PacketTimeout applies too.
+// ReadMore is like Read, for the rest of an incomplete packet. PacketTimeout also applies, unless Deadline is set.
 func (r *Reader) ReadMore(ctx context.Context, p []byte) (int, error) {
 	if !r.Deadline.IsZero() {
 		return r.Read(ctx, p)
@@ -72,9 +72,9 @@ func (r *Reader) ReadMore(ctx context.Context, p []byte) (int, error) {
 	return n, err
 }
 
-// Read flushes the client's settlements and counts, and waits for data. While it waits, it calls Client.Attend after
-// each Client.Wake, so the front end's Attend runs inside Read and must not read. If ctx ends and Interrupt is
-// called, Read returns the context's cause.
+// Read flushes the client's settlements and counters, then waits for data. While waiting, it calls Client.Attend after each
+// Client.Wake, so the front end's Attend runs inside Read and must not read. If ctx ends and Interrupt is called, Read
+// returns the context's cause.
 func (r *Reader) Read(ctx context.Context, p []byte) (int, error) {
 	return r.read(ctx, p, r.IdleTimeout)
 }

@@ -14,7 +14,7 @@ import (
 type Encoder[T any] interface {
 	// Encode appends an item to out. It runs right before the write.
 	Encode(out *Output, item *T)
-	// Written follows the write of these items, which are borrowed.
+	// Written is called after the items have been written. It must not retain the slice.
 	Written(items []T)
 	// Failed reports that the socket is broken. It is called at most once, and nothing is written afterward.
 	Failed(err error)
@@ -67,8 +67,8 @@ func (w *Writer[T]) Init(conn net.Conn, client *core.Client, encoder Encoder[T],
 	w.conn, w.client, w.encoder, w.timeout, w.queues = conn, client, encoder, timeout, queues
 }
 
-// Send queues an item, and reports whether the Writer still takes items. responseBytes is the approximate memory of
-// a response to the client's own request. It is 0 for a delivery, which credit already limits.
+// Send queues an item, and reports whether the Writer accepted it. responseBytes is the approximate memory use of a response
+// to a client request. Pass 0 for a delivery, since deliveries are already limited by credit.
 func (w *Writer[T]) Send(item T, responseBytes int) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -111,7 +111,7 @@ func (w *Writer[T]) Status() core.Status {
 	return core.Status{Closing: w.closed, Pending: w.pending, Stalled: w.room != nil}
 }
 
-// Close queues the last items, unless the Writer is already closed, and takes no more. The returned channel is
+// Close queues the final items, unless the Writer is already closed, and rejects further items. The returned channel is
 // closed when everything is written or the socket has failed. Close does not close the socket.
 func (w *Writer[T]) Close(last ...T) <-chan struct{} {
 	w.mu.Lock()

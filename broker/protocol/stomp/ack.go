@@ -81,7 +81,7 @@ func (c *conn) parseAcknowledgement(f *frame.Frame) (a acknowledgement, err erro
 	if len(candidates) == 0 {
 		return a, errorf("Subscription not found", "Message with id %.2000q has no subscription", id)
 	}
-	if string(session) != c.sessionID { // its tag would name another message here
+	if string(session) != c.sessionID { // a tag from another session would identify the wrong message
 		return a, errorf("Invalid header", "Message with id %.2000q was delivered on another connection, and cannot be acknowledged on this one.\n", id)
 	}
 	for _, a.s = range candidates {

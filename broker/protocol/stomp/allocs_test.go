@@ -21,8 +21,8 @@ import (
 // burst is how many messages an allocation test handles in one run.
 const burst = 1000
 
-// checkAllocations fails if f allocates for each message, or if handled does not count all messages. Allocations for
-// each read or write stay far below the limit.
+// checkAllocations fails if f allocates per message, or if the handled counter misses any message. Per-read and per-write
+// allocations are tolerated, since they stay far below the limit.
 func checkAllocations(t *testing.T, handled *atomic.Uint64, f func()) {
 	t.Helper()
 	const runs = 5

@@ -28,7 +28,7 @@ func (c *conn) refuse(ctx context.Context, first *frame.Frame, err error) {
 		return
 	}
 	c.nc.LogFailure(e, first != nil && ctx.Err() == nil, "protocol", protocolLabel)
-	// ERROR is sent at once. The connection then counts against its address, which slows password guessing.
+	// Send ERROR immediately, but keep the connection counted against the per-address limit to slow password guessing.
 	if errors.Is(err, errLoginRefused) {
 		defer c.nc.BeginPenalty()()
 		defer core.Sleep(ctx, c.server.broker.Config().LoginPenalty)
@@ -41,8 +41,8 @@ func (c *conn) refuse(ctx context.Context, first *frame.Frame, err error) {
 	}
 }
 
-// disconnect handles DISCONNECT. Its receipt says that all earlier messages and
-// acknowledgements are committed, and that the names of its queues are free.
+// disconnect handles DISCONNECT. The receipt guarantees that all earlier messages and acknowledgements are committed, and
+// that the connection's queue names can be reused.
 func (c *conn) disconnect(ctx context.Context, f *frame.Frame) error {
 	c.client.Flush()
 	if err := c.receipts.await(ctx, 0); err != nil {
@@ -70,8 +70,8 @@ func (c *conn) disconnect(ctx context.Context, f *frame.Frame) error {
 	return errDisconnected
 }
 
-// close ends the session of a client that was logged in. The receipts of earlier
-// frames precede the ERROR. The result is closed when the last frame is written.
+// close ends the session of a logged-in client. Receipts for earlier frames are sent before the ERROR. The returned channel
+// is closed when the last frame has been written.
 func (c *conn) close(reason error) <-chan struct{} {
 	e, _ := reason.(*protocolError)
 	c.encoder.closing.Store(true)

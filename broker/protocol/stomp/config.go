@@ -22,23 +22,22 @@ type Config struct {
 	ImplicitConnect bool // stomp.implicit_connect
 	// HideServerInfo omits the server header from CONNECTED.
 	HideServerInfo bool // stomp.hide_server_info
-	// ServerInfo is the value of that header.
+	// ServerInfo is the value of the server header in CONNECTED.
 	ServerInfo string // product.name and product.version
-	// SSLCertLogin logs in a client without a login header by its certificate.
+	// SSLCertLogin authenticates a client by its certificate if it sends no login header.
 	SSLCertLogin bool // stomp.ssl_cert_login
-	// UseHTTPAuth replaces the credentials in a WebSocket client's CONNECT with
-	// those of its upgrade request, or with the default user if it had none.
+	// UseHTTPAuth authenticates a WebSocket client with the credentials in its HTTP upgrade request instead of those in
+	// CONNECT. If the request has no credentials, the default user is used.
 	UseHTTPAuth bool // web_stomp.use_http_auth
 
 	// LoginTimeout bounds the time from accepting a connection to CONNECTED.
 	LoginTimeout time.Duration // stomp.login_timeout
 	// MaxFrameSize bounds a client's frame in bytes, headers included.
 	MaxFrameSize int // stomp.max_frame_size
-	// MaxFrameSizeUnauthenticated is the same limit before login. MaxFrameSize
-	// applies if it is lower.
+	// MaxFrameSizeUnauthenticated is the frame size limit before login. MaxFrameSize applies if it is lower.
 	MaxFrameSizeUnauthenticated int // stomp.max_frame_size_unauthenticated
-	// MaxConnections bounds this node's STOMP connections over TCP and TLS, and
-	// MaxWebConnections those over WebSocket. Zero means no limit of their own.
+	// MaxConnections limits this node's STOMP connections over TCP and TLS, and MaxWebConnections limits those over
+	// WebSocket. Zero means no STOMP-specific limit.
 	MaxConnections    int // stomp.max_connections
 	MaxWebConnections int // web_stomp.max_connections
 }

@@ -13,11 +13,11 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// channelNumber is the number of the one channel that a connection is listed with.
+// channelNumber is the channel number shown in listings, where each connection has a single channel.
 const channelNumber = 1
 
-// conn is one client. Its goroutine reads and handles frames, and the writer
-// runs on another one while there is output. It implements core.Conn.
+// conn is a client connection. One goroutine reads and handles frames, and a writer goroutine runs while there is output.
+// conn implements core.Conn.
 type conn struct {
 	// Constant after the login.
 	server    *Server
@@ -27,7 +27,7 @@ type conn struct {
 	sessionID string
 	version   frame.Version
 	details   map[string]any
-	counted   *atomic.Int64 // the server's count that includes this connection
+	counted   *atomic.Int64 // the server counter that this connection was added to
 	cancel    context.CancelCauseFunc
 
 	// Used only by the connection's goroutine.
@@ -37,7 +37,7 @@ type conn struct {
 	publication       core.Publication
 	properties        []byte
 	declared          map[string]struct{}                  // the queues of /queue destinations
-	tempQueues        map[string]string                    // queue names by the client's names
+	tempQueues        map[string]string                    // client-chosen name to actual queue name
 	subscriptions     map[subscriptionName][]*subscription // only the last subscription of each name can be active
 	subscriptionCount int
 	transactions      map[string]*transaction
@@ -190,7 +190,7 @@ func (c *conn) handle(ctx context.Context, f *frame.Frame) (err error) {
 	return err
 }
 
-// abort ends the connection with an ERROR. Any goroutine may call it, and the first call counts.
+// abort ends the connection with an ERROR. Any goroutine may call it. Only the first call has an effect.
 func (c *conn) abort(e *protocolError) { c.cancel(e) }
 
 func (c *conn) describe(i *core.ChannelInfo) {
@@ -201,7 +201,7 @@ func (c *conn) describe(i *core.ChannelInfo) {
 // Blocked does nothing: STOMP cannot tell a client about an alarm.
 func (c *conn) Blocked(string) {}
 
-// Flush does nothing: the core gathers the acknowledgements.
+// Flush does nothing, because package core batches the acknowledgements.
 func (c *conn) Flush() {}
 
 // Attend does nothing: the core checks the permissions of its consumers.

@@ -91,7 +91,7 @@ func FuzzSendHeaders(f *testing.F) {
 	})
 }
 
-// FuzzMessageHeaders checks that no properties can break a MESSAGE or supply a header of the server.
+// FuzzMessageHeaders checks that message properties cannot corrupt a MESSAGE frame or spoof a server header.
 func FuzzMessageHeaders(f *testing.F) {
 	seed, err := wire.Properties{ReplyTo: strings.Repeat("r", 255), AppID: "a\x00", Headers: wire.Table{
 		"a": "\nack:1\n\n", "ack": "1", "b\nack": true, "x": []byte{0xff}, "t": wire.Table{"f": 0.5, "a": []any{nil}},

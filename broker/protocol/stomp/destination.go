@@ -44,7 +44,7 @@ const maxNameSize = 255
 // destination is a parsed destination header.
 type destination struct {
 	kind     destinationKind
-	exchange string // empty for the kinds of queues
+	exchange string // empty for queue destinations
 	key      string // the routing key, or the name of the queue
 }
 
@@ -83,7 +83,7 @@ func parseDestination(text, topicExchange string) (destination, error) {
 	return destination{}, errorf("Unknown destination", "'%s' is not a valid destination.\nValid destination types are: %s.\n", text, strings.Join(known, ", "))
 }
 
-// decoded replaces %2F, the only sequence that RabbitMQ decodes.
+// decoded returns d with %2F unescaped. RabbitMQ decodes no other escape sequence.
 func (d destination) decoded() (destination, error) {
 	d.exchange, d.key = strings.ReplaceAll(d.exchange, "%2F", "/"), strings.ReplaceAll(d.key, "%2F", "/")
 	if n := max(len(d.exchange), len(d.key)); n > maxNameSize {

@@ -92,8 +92,7 @@ func isWindowArgument(f *frame.Frame, name string) bool {
 	return string(f.Command) == "SUBSCRIBE" && (name == "x-cache-ttl" || name == queue.DeduplicationHeader)
 }
 
-// argumentValue gives a header the type that its text suggests. The core refuses
-// a type that does not fit the argument.
+// argumentValue infers an argument's type from the header text. Package core rejects the argument if the type is wrong.
 func argumentValue(name string, value []byte) any {
 	value = bytes.Trim(value, " ")
 	switch name {

@@ -13,7 +13,7 @@ type input struct {
 	c        *conn
 	ctx      context.Context // the current phase's context, which io.Reader cannot pass
 	socket   socket.Reader
-	reserved uint64 // the part of the client's buffer limit that an incomplete frame takes
+	reserved uint64 // bytes of the client's buffer limit reserved for an incomplete frame
 	started  bool   // the client has sent its first bytes
 }
 

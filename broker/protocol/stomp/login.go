@@ -99,7 +99,7 @@ func (c *conn) attempt(r *connectRequest) (a auth.Attempt, source string) {
 		}
 		return a, "config"
 	}
-	// The default password is only for the default user. It would otherwise be tried on every account.
+	// Use the default password only for the default user. Otherwise it would be tried for any account.
 	if r.hasPasscode || r.login != cfg.DefaultUser {
 		a.Password = r.passcode
 	}
@@ -107,7 +107,7 @@ func (c *conn) attempt(r *connectRequest) (a auth.Attempt, source string) {
 	return a, "stomp_headers"
 }
 
-// errLoginRefused marks the errors after which the client is kept for the login penalty.
+// errLoginRefused marks errors after which the connection is held open for the failed-login delay.
 var errLoginRefused = errors.New("login refused")
 
 // login handles the client's first frame, and opens its vhost.
@@ -162,7 +162,7 @@ func loginError(a *auth.Attempt, err error) error {
 	return fmt.Errorf("%w: %w", errLoginRefused, e)
 }
 
-// openError does not reveal whether a forbidden vhost exists, but names a limit that is reached.
+// openError returns the error for a failed vhost open. It names an exceeded limit, but hides whether the vhost exists.
 func (c *conn) openError(vhost string, err error) error {
 	if core.Classify(err).Kind == core.Internal {
 		return err

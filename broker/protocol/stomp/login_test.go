@@ -25,7 +25,7 @@ func (r *rig) users(loopback ...string) {
 		},
 		Permission:    func(string, string) (auth.Permission, bool) { return r.Permission, true },
 		VHost:         func(name string) bool { return name == "/" },
-		Mechanisms:    []string{auth.AMQPlain}, // STOMP does not depend on them
+		Mechanisms:    []string{auth.AMQPlain}, // STOMP ignores the configured mechanisms
 		CertLogin:     auth.CertLogin{From: auth.CommonName},
 		LoopbackUsers: loopback,
 	})

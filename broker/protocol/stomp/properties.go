@@ -166,8 +166,8 @@ func appendTableHeaders(dst []byte, v frame.Version, view *wire.PropertyView) []
 	return dst
 }
 
-// isServerHeader reports whether a publisher must not supply a header of MESSAGE.
-// The server vouches for user-id, which therefore comes only from the property.
+// isServerHeader reports whether a MESSAGE header is reserved for the server, so that publishers cannot set it. This includes
+// user-id, which the server validates and therefore takes only from the message property.
 func isServerHeader(name []byte) bool {
 	switch string(name) {
 	case "destination", "message-id", "subscription", "ack", "redelivered", "content-length", "user-id":

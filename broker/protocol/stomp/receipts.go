@@ -26,7 +26,7 @@ type receipts struct {
 	refused func(*protocolError) // called when a refused SEND reaches the front of the queue
 
 	mu      sync.Mutex
-	waiting []receipt // waiting[first] lacks the outcome of its SEND, and the later ones wait for it
+	waiting []receipt // waiting[first] awaits its SEND's outcome and blocks the later receipts
 	first   int
 	bytes   int
 	sent    uint64        // waiting[first] has the tag sent+1
@@ -40,7 +40,7 @@ type receipt struct {
 	err   error // why the SEND was refused
 }
 
-// add queues a receipt. One that is not ready waits until its tag is confirmed.
+// add queues a receipt. If ready is false, the receipt is held until the returned tag is confirmed.
 func (r *receipts) add(id []byte, ready bool) (tag uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -125,8 +125,8 @@ func (r *receipts) await(ctx context.Context, limit int) error {
 	}
 }
 
-// drain waits for the outstanding receipts of a connection that is ending. It
-// returns the refusal of an earlier SEND, which precedes any later error.
+// drain waits for a closing connection's outstanding receipts. If a SEND was refused, drain returns that error, which takes
+// precedence over any later error.
 func (r *receipts) drain(timeout time.Duration) *protocolError {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -134,7 +134,7 @@ func (r *receipts) drain(timeout time.Duration) *protocolError {
 	return refusal
 }
 
-// sendReceipt confirms that f was handled, if it asks for that.
+// sendReceipt sends a RECEIPT for f, if f requests one.
 func (c *conn) sendReceipt(f *frame.Frame) {
 	if id, ok := f.Header("receipt"); ok {
 		c.client.Flush() // the client may act on the receipt of an ACK through another connection

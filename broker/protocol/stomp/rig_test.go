@@ -141,7 +141,7 @@ func (c *client) expect(pattern string) stompclient.Frame {
 	return f
 }
 
-// expectLast is expect for the last frame of the connection.
+// expectLast is like c.expect, but the frame must be the last one on the connection.
 func (c *client) expectLast(pattern string) {
 	c.t.Helper()
 	c.expect(pattern)

@@ -87,7 +87,7 @@ func (c *conn) send(ctx context.Context, f *frame.Frame) error {
 		tag = c.receipts.add(receiptID, false)
 	}
 	if err = c.session.Publish(ctx, p, tag); err != nil && hasReceipt {
-		c.receipts.Confirmed([]uint64{tag}, err) // the core does not report this one
+		c.receipts.Confirmed([]uint64{tag}, err) // the core does not call Confirmed for this error
 	}
 	return err
 }
@@ -108,8 +108,8 @@ func (c *conn) prepare(ctx context.Context, f *frame.Frame, d destination, relia
 	return err
 }
 
-// route routes c.publication. A /queue that was deleted since the connection
-// declared it is declared again, or its messages would be confirmed and dropped.
+// route routes c.publication. If the queue of a /queue destination has been deleted, route declares it again. Otherwise
+// messages would be confirmed but dropped.
 func (c *conn) route(ctx context.Context, f *frame.Frame, d destination) error {
 	for {
 		remembered, err := c.declareOnce(ctx, f, d)

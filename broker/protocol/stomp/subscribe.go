@@ -175,7 +175,7 @@ func (c *conn) consumeOwnQueue(ctx context.Context, f *frame.Frame, s *subscript
 	return err
 }
 
-// consume starts a consumer for s, which holds its messages back until it is started.
+// consume creates a consumer for s. The consumer delivers no messages until it is started.
 func (c *conn) consume(ctx context.Context, s *subscription, queue string, o core.ConsumeOptions) (err error) {
 	o.Tag = string(s.name)
 	if s.consumer, err = c.session.Consume(ctx, queue, o, s); err != nil {

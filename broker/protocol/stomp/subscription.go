@@ -16,15 +16,15 @@ type subscription struct {
 	name        subscriptionName
 	destination destination
 	cumulative  bool // the ack mode is client
-	randomQueue bool // no client can name its queue again
+	randomQueue bool // the queue has a random name, so no client can subscribe to it again
 	consumer    *core.Consumer
 
 	// Used only by the connection's goroutine.
 	ended, closed bool
 }
 
-// Deliver queues messages for the client. If the writer no longer takes them,
-// the connection is closing, which requeues those that need an acknowledgement.
+// Deliver queues messages for the client. The writer rejects them only if the connection is closing, in which case messages
+// that need an acknowledgement are requeued.
 func (s *subscription) Deliver(ds []core.Delivery) {
 	for i := range ds {
 		s.c.writer.Send(output{delivery: ds[i]}, 0)

@@ -109,7 +109,7 @@ func (c *conn) listSubscriptions(ctx context.Context, exchange string) (string, 
 	return c.formatList("Subscriptions", lines), nil
 }
 
-// formatList leaves out the lines that might not fit in a stanza.
+// formatList formats a list, omitting lines that might not fit in a stanza.
 func (c *conn) formatList(title string, lines []string) string {
 	const escapedBytes = len("&amp;") // longest escape for one byte
 	var text strings.Builder

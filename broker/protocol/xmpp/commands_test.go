@@ -42,7 +42,7 @@ func TestCommands(t *testing.T) {
 	})
 }
 
-// A server answers a probe without approval with "unsubscribed", which would delete the queue.
+// If the user has not approved, the XMPP server answers a probe with "unsubscribed", which would delete the queue.
 func TestUserWhoHasNotApprovedIsAskedAgainInsteadOfProbed(t *testing.T) {
 	run(t, func(r *rig) {
 		s := r.connect()

@@ -68,7 +68,7 @@ func newConn(g *Gateway, nc net.Conn, state *tls.ConnectionState) *conn {
 	return c
 }
 
-// open logs in to the broker first, so that the XMPP server routes nothing to a gateway that cannot work.
+// open logs in to the broker before the handshake, so that the XMPP server routes nothing to an unusable gateway.
 func (c *conn) open(ctx context.Context) error {
 	id, err := c.host.Identify(ctx, c.cfg.User, c.nc.RemoteAddr())
 	if err != nil {
@@ -125,7 +125,7 @@ func (c *conn) serve(ctx context.Context) error {
 	var running sync.WaitGroup
 	running.Go(func() { c.read(inputs) })
 	stopping := make(chan error, 1)
-	running.Go(func() { // also ends a call that run is blocked in
+	running.Go(func() { // also unblocks c.run if it is waiting in a call
 		select {
 		case reason := <-c.stop:
 			stopping <- reason
@@ -157,8 +157,8 @@ func (c *conn) read(inputs chan<- input) {
 	}
 }
 
-// run returns why the connection must end. Before an orderly disconnect, it waits for a last ping, so that the
-// stanzas on their way are handled and the deliveries so far are acknowledged.
+// run handles stanzas and returns the reason to disconnect. Before an orderly disconnect, it waits for a final ping, so that
+// in-flight stanzas are handled and all sent deliveries are acknowledged.
 func (c *conn) run(ctx context.Context, inputs <-chan input, stopping <-chan error) (reason error) {
 	if err := c.findSubscribers(ctx); err != nil {
 		return err
@@ -215,7 +215,7 @@ func (c *conn) close(ctx context.Context, reason error, inputs <-chan input) {
 	timeout := time.AfterFunc(closeTimeout, func() { c.nc.Close() })
 	defer timeout.Stop()
 	written := c.writer.Close(output{encoded: append(last, stanza.Footer...)})
-	for range inputs { // until the server closes its side, and so is ready for the next node
+	for range inputs { // wait for the server to close its side, so that the next node can connect
 	}
 	<-written
 	c.nc.Close()
@@ -234,7 +234,7 @@ func (c *conn) send(e *stanza.Element) {
 // Blocked does nothing: a publish that an alarm would block is refused.
 func (c *conn) Blocked(string) {}
 
-// Flush does nothing: the core gathers the acknowledgements.
+// Flush does nothing, because package core batches the acknowledgements.
 func (c *conn) Flush() {}
 
 // Attend stops the feeds whose consumers the broker has cancelled.
@@ -258,7 +258,7 @@ func (c *conn) Interrupt() {
 func (c *conn) Disconnect(reason *core.Error) {
 	select {
 	case c.stop <- reason:
-	default: // the first reason counts
+	default: // keep the first reason
 	}
 }
 

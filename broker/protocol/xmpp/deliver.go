@@ -16,8 +16,8 @@ import (
 // prefetch limits the unacknowledged deliveries of one subscriber. The core's byte credit limits those not yet written.
 const prefetch = 32
 
-// feed is the consumer of a subscriber's queue. It implements core.Sink. A stopped feed writes nothing more, and
-// is closed after the next ping, which acknowledges what it has written.
+// feed consumes from a subscriber's queue. It implements core.Sink. A stopped feed writes nothing more. It is closed once the
+// next ping returns and its written deliveries are acknowledged.
 type feed struct {
 	c          *conn
 	owner      *subscriber
@@ -33,7 +33,7 @@ func (f *feed) Deliver(ds []core.Delivery) {
 		o := output{feed: f, delivery: d, bodyBytes: len(d.Message.Body)}
 		o.delivery.Message.Properties = nil
 		if o.bodyBytes > f.c.cfg.MaxStanzaSize {
-			o.delivery.Message.Body = nil // it will not be sent, so it must not wait in memory
+			o.delivery.Message.Body = nil // the body will not be sent, so free it now
 		}
 		f.c.writer.Send(o, 0)
 	}
@@ -55,7 +55,7 @@ type output struct {
 	isPing  bool
 }
 
-// sentDelivery is a delivery that waits for a ping.
+// sentDelivery is a written delivery that is acknowledged when the next ping returns.
 type sentDelivery struct {
 	feed    *feed
 	tag     uint64
@@ -103,7 +103,7 @@ func (e *encoder) encodeDelivery(out *socket.Output, o *output) {
 	start, outcome := len(out.B), leader.Ack
 	out.B = m.Append(out.B)
 	if max(len(out.B)-start, o.bodyBytes) > c.cfg.MaxStanzaSize {
-		// The server would close the stream, again after every redelivery.
+		// Sending this stanza would make the server close the stream, and so would every redelivery.
 		c.client.Logger().Warn("message rejected: its stanza is larger than xmpp.max_stanza_size",
 			"queue", d.Consumer.Queue.Name, "bytes", o.bodyBytes, "limit", c.cfg.MaxStanzaSize)
 		notice := fmt.Sprintf("A message of %d bytes was not delivered, because stanzas are limited to %d bytes.", o.bodyBytes, c.cfg.MaxStanzaSize)
@@ -137,7 +137,7 @@ func (e *encoder) needsPing() bool {
 	return len(e.afterPing) > 0
 }
 
-// takeBeforePing returns the deliveries that the XMPP server has processed once the ping has come back.
+// takeBeforePing returns the deliveries written before the ping. Once the ping returns, the server has processed them.
 func (e *encoder) takeBeforePing() (sent []sentDelivery) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

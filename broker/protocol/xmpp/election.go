@@ -7,16 +7,16 @@ import (
 	"github.com/warrenmq/warren/broker/core"
 )
 
-// The election needs no consensus. A node connects when no reachable node says that it is connected, and nodes take
-// turns by rank. A node without the settings, or without a route to the XMPP server, just lets its turn pass. If two
-// nodes connect anyway, the XMPP server refuses one, or the one with the higher rank disconnects. Until then they are
-// two consumers of the same queues, which loses nothing.
+// The election needs no consensus. Nodes take turns by rank, and a node connects if no reachable peer reports being
+// connected. A node that is not configured, or cannot reach the XMPP server, skips its turn. If two nodes connect anyway, the
+// XMPP server refuses one, or the node with the higher rank disconnects. Until then both consume from the same queues, and no
+// messages are lost.
 
 const (
 	electionPoll = 250 * time.Millisecond
-	// rankDelay separates the turns of two nodes. It covers a connect and its announcement.
+	// rankDelay is the delay between the turns of two nodes. It is long enough to connect and announce the connection.
 	rankDelay = 750 * time.Millisecond
-	// leaderlessLimit is how long a connected node may be without a majority. It outlasts a Raft election.
+	// leaderlessLimit is how long a node stays connected without a majority. It is longer than a Raft election.
 	leaderlessLimit = 5 * time.Second
 )
 
@@ -32,9 +32,9 @@ type Cluster interface {
 type Standing struct {
 	Eligible      bool // the node is not drained or stopping
 	Majority      bool // the node is in touch with a majority
-	Rank          int  // number of reachable nodes that precede it
+	Rank          int  // number of reachable nodes ranked before this one
 	PeerConnected bool // the gateway of a reachable node is connected
-	Outranked     bool // that node precedes this one
+	Outranked     bool // the connected peer is ranked before this node
 }
 
 // awaitTurn returns when this node should connect, or ctx has ended.
@@ -51,7 +51,7 @@ func (g *Gateway) awaitTurn(ctx context.Context) {
 	}
 }
 
-// awaitResignation returns why this node must disconnect, or nil when ctx ends.
+// awaitResignation blocks until this node must disconnect and returns the reason. It returns nil when ctx ends.
 func (g *Gateway) awaitResignation(ctx context.Context) *core.Error {
 	for majorityAt := time.Now(); ctx.Err() == nil; core.Sleep(ctx, electionPoll) {
 		switch s := g.host.Cluster.Standing(); {

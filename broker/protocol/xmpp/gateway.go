@@ -43,9 +43,9 @@ type Gateway struct {
 	logger *slog.Logger
 }
 
-// New returns a gateway for valid settings.
+// New returns a gateway. cfg must be valid.
 func New(cfg Config, host Host) *Gateway {
-	host.Broker.Config().Stats.ForProtocol(protocolLabel) // so that its series start at 0
+	host.Broker.Config().Stats.ForProtocol(protocolLabel) // export the protocol's metrics from the start, at 0
 	return &Gateway{cfg: cfg, host: host, logger: host.Broker.Config().Logger.With("xmpp_server", cfg.Server, "domain", cfg.Domain)}
 }
 

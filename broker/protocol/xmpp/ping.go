@@ -16,8 +16,8 @@ const (
 	pingTimeout       = 30 * time.Second
 )
 
-// pings are XEP-0199 requests from the gateway to its own domain, one at a time. The server handles a stream in
-// order, so when it routes a ping back, it has routed or bounced every earlier stanza.
+// pings tracks the XEP-0199 pings that the gateway sends to its own domain, one at a time. The server processes a stream in
+// order, so a returned ping proves that every earlier stanza was routed or bounced.
 type pings struct {
 	count   uint64
 	id      string // ID of the ping in flight, or ""
@@ -68,13 +68,13 @@ func (c *conn) handleEcho(ctx context.Context, env *envelope) {
 	closing := p.closing
 	p.closing = nil
 	for _, f := range closing {
-		f.consumer.Close(leader.Unseen) // the rest was skipped or has bounced
+		f.consumer.Close(leader.Unseen) // the remaining deliveries were skipped or bounced
 		f.owner.feed = nil
 		c.updateFeed(ctx, f.owner)
 	}
 }
 
-// keepAlive fails if the server has stopped responding. A backlog of input is a sign of life.
+// keepAlive fails if the server has stopped responding. Unprocessed input counts as activity.
 func (c *conn) keepAlive(backlog bool) error {
 	p := &c.pings
 	silence := time.Since(p.heardAt)

@@ -21,7 +21,7 @@ const (
 	retryInterval = 5 * time.Second // after a failed consume or a bounced delivery
 )
 
-// subscriber is a user who has a subscription and is online, or has just been.
+// subscriber is a subscribed user who is online or has just gone offline.
 type subscriber struct {
 	jid       stanza.JID // bare
 	resources map[string]*resource
@@ -33,7 +33,8 @@ type subscriber struct {
 // resource is one client of a subscriber.
 type resource struct {
 	priority int
-	// exchanges have received the resource's presence. Unsubscribing from one sends "unavailable" only to that one.
+	// exchanges is the set of exchanges that received this resource's presence. On unsubscribe, only the affected exchange
+	// receives "unavailable".
 	exchanges map[string]bool
 }
 
@@ -72,7 +73,7 @@ func (c *conn) handlePresence(ctx context.Context, env *envelope, e *stanza.Elem
 	return err
 }
 
-// handleSubscribe asks for the user's presence in return. The subscription is created when the user approves that.
+// handleSubscribe responds by requesting the user's presence. The subscription is created when the user approves.
 func (c *conn) handleSubscribe(ctx context.Context, user stanza.JID, exchange, key string) error {
 	if err := c.checkSubscription(ctx, user, exchange, key); err != nil {
 		return err
@@ -85,7 +86,7 @@ func (c *conn) handleSubscribed(ctx context.Context, user stanza.JID, exchange, 
 	if err := c.client.RequireLease(ctx); err != nil {
 		return err
 	}
-	if key != "" || len(c.bindings(user, exchange)) == 0 { // otherwise it approves the bindings of a bind command
+	if key != "" || len(c.bindings(user, exchange)) == 0 { // otherwise the user is approving bindings made by a bind command
 		if err := c.bind(ctx, user, exchange, key, topology.Arguments{approvedArgument: true}); err != nil {
 			return err
 		}
@@ -142,7 +143,7 @@ func (c *conn) setUnavailable(ctx context.Context, from stanza.JID, exchange str
 	c.updateFeed(ctx, s)
 }
 
-// handleBounce keeps a delivery that the server could not route in its queue, and pauses the subscriber.
+// handleBounce handles a delivery that the server could not route: the message stays queued and the subscriber pauses.
 func (c *conn) handleBounce(env *envelope) {
 	s := c.online[env.from.Bare()]
 	number, ours := strings.CutPrefix(env.id, c.ids)

@@ -43,7 +43,7 @@ func (c *conn) publish(ctx context.Context, env *envelope, e *stanza.Element, bo
 		return err
 	}
 	if err := c.session.Publish(ctx, p, tag); err != nil {
-		c.publishes.Confirmed([]uint64{tag}, err) // the core does not report this one
+		c.publishes.Confirmed([]uint64{tag}, err) // the core does not call Confirmed for this error
 		c.abort(err)
 	}
 	return nil

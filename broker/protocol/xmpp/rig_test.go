@@ -108,7 +108,7 @@ func (r *rig) start() {
 	r.t.Cleanup(r.stop)
 }
 
-// loopback lets user guest log in.
+// loopback reports a loopback address, so that the guest user can log in.
 type loopback struct{ net.Conn }
 
 func (loopback) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 5347} }
@@ -120,7 +120,7 @@ type stream struct {
 	stanzas chan string // without pings; closed with the stream
 
 	mu       sync.Mutex
-	holding  bool // pings are not returned
+	holding  bool // if set, pings are held instead of echoed
 	heldPing string
 }
 
@@ -195,7 +195,7 @@ func (s *stream) releasePings() {
 	s.send("%s", ping)
 }
 
-// expect takes all stanzas that have arrived. Each must contain the parts of one pattern, which are separated by "|".
+// expect consumes all received stanzas. Each must contain every "|"-separated part of the corresponding pattern.
 func (s *stream) expect(patterns ...string) (got []string) {
 	s.t.Helper()
 	for synctest.Wait(); len(s.stanzas) > 0; {

@@ -79,7 +79,7 @@ func errForeignQueue(user stanza.JID) error {
 	return errorf("cancel", "conflict", "queue '%s' exists and does not belong to this gateway; an operator must delete it first", user)
 }
 
-// checkSubscription makes the checks of bind in advance, so that a refusal leaves no queue behind.
+// checkSubscription runs c.bind's checks in advance, so that a refused subscription leaves no queue behind.
 func (c *conn) checkSubscription(ctx context.Context, user stanza.JID, exchange, key string) error {
 	name := user.String()
 	if len(name) > maxNameBytes {

@@ -14,11 +14,11 @@ import (
 
 // The limits of one selector.
 const (
-	// MaxBytes limits the text.
+	// MaxBytes is the maximum length of the selector text.
 	MaxBytes = 64 << 10
 	// MaxDepth limits nesting. The client nests one level for each AND or OR in a chain.
 	MaxDepth = 256
-	// MaxPatternBytes limits all LIKE patterns together, because each may be tried at every byte of a header.
+	// MaxPatternBytes limits the total size of the LIKE patterns, because each may be tried at every byte of a header.
 	MaxPatternBytes = 4 << 10
 )
 

@@ -9,7 +9,7 @@ import (
 
 var headers = selector.Headers{"n": int32(7), "s": "50%", "quote": "\"\\\n", "yes": true}
 
-// results are the values of selectors for headers. The compatibility scenarios compare more with RabbitMQ.
+// results maps selectors to their expected results. The compatibility scenarios check more cases against RabbitMQ.
 var results = map[string]string{
 	`'true'.`:                                 "true",
 	" { 'not' ,\n\tfalse } ":                  "true",

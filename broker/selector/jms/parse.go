@@ -20,13 +20,13 @@ import (
 
 // The limits of one selector.
 const (
-	// MaxBytes limits the text.
+	// MaxBytes is the maximum length of the selector text.
 	MaxBytes = 4096
 	// MaxDepth limits the nesting of parentheses, NOT and signs.
 	MaxDepth = 64
-	// MaxPatterns limits the LIKE operators, because each may read a whole header.
+	// MaxPatterns limits the number of LIKE operators, because each may scan a whole header.
 	MaxPatterns = 32
-	// MaxPatternBytes limits all LIKE patterns together.
+	// MaxPatternBytes limits the total size of the LIKE patterns.
 	MaxPatternBytes = 1024
 )
 
@@ -128,13 +128,13 @@ func (p *parser) Signed() syntax.Operand {
 		return p.primary()
 	}
 	sign := p.Take()
-	if digits, ok := p.Next.Value.(numeral); ok { // the lowest integer fits in 64 bits only with its sign
+	if digits, ok := p.Next.Value.(numeral); ok { // parse sign and digits together, or MinInt64 would overflow
 		return p.number(sign.Symbol+string(digits), sign.At)
 	}
 	return p.Apply(sign, syntax.Literal(int64(0), syntax.Number, sign.At), p.Nested(sign.At, p.Signed))
 }
 
-// number takes the next token, whose text with its sign is given.
+// number consumes the next token as a number. The text argument is the token's text, including its sign.
 func (p *parser) number(text string, at int) syntax.Operand {
 	p.Take()
 	n, err := parseNumber(text)

@@ -64,7 +64,7 @@ func leadingName(text string) string {
 	return text[:len(text)-len(rest)]
 }
 
-// quoted scans a string or a name, in which a doubled quote stands for one.
+// quoted scans a quoted string or name. A doubled quote inside it is a literal quote.
 func quoted(text string) (t syntax.Token, size int, problem string) {
 	quote := text[:1]
 	for strings.HasPrefix(text[size:], quote) {

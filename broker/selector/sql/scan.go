@@ -56,7 +56,7 @@ func binaryToken(text string) (token, string) {
 	return token{Value: b}, ""
 }
 
-// numberToken rounds an integer that exceeds 63 bits to a float, as happens to such a value in a message.
+// numberToken parses a number. Integers over 63 bits are rounded to floats, like such values in messages.
 func numberToken(text string) (token, string) {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return token{Value: n}, ""

@@ -73,8 +73,8 @@ func (ca *CA) Roots() *x509.CertPool {
 	return roots
 }
 
-// Write writes a new key pair and the CA to files. It sets their modification time to made, because file system clocks
-// can be coarse.
+// Write writes a new key pair and the CA to files. It sets their modification time explicitly, because file system clocks can
+// be coarse.
 func (ca *CA) Write(tb testing.TB, files tlsfiles.Files, name string, made time.Time) {
 	tb.Helper()
 	pair := ca.Sign(tb, name)

@@ -19,8 +19,8 @@ const slotBytes = 16
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// block is the unit of reading. On disk it is its messages, followed by a directory with one slot
-// for each.
+// block is the unit of disk reads. On disk, a block consists of its messages followed by a directory with one slot per
+// message.
 type block struct {
 	first    queue.Ref
 	offset   int64
@@ -29,7 +29,7 @@ type block struct {
 	checksum uint32
 }
 
-// find looks a message up in the content of the block.
+// find looks up a message in data, the block's content.
 func (b *block) find(data []byte, ref queue.Ref) (message []byte, found bool) {
 	directory := data[len(data)-int(b.count)*slotBytes:]
 	i, found := sort.Find(int(b.count), func(i int) int {
@@ -51,7 +51,7 @@ func (b *block) find(data []byte, ref queue.Ref) (message []byte, found bool) {
 // Add adds a message to the file being written. It does not keep the slice.
 type Add func(ref queue.Ref, message []byte) error
 
-// write creates a file with the messages that fill adds. It returns nil if there were none.
+// write creates a file from the messages added by the fill callback. It returns nil if there are no messages.
 func (s *Store) write(fill func(Add) error) (*file, error) {
 	s.created++
 	name := fmt.Sprintf("%016x%s", s.created, Extension)
@@ -94,7 +94,7 @@ func (w *writer) add(ref queue.Ref, message []byte) error {
 	w.directory = binary.LittleEndian.AppendUint32(w.directory, ref.Ordinal)
 	w.directory = binary.LittleEndian.AppendUint32(w.directory, uint32(len(w.messages)+len(message)))
 	if len(message) >= blockBytes {
-		return w.flush(message) // alone in its block, and not copied
+		return w.flush(message) // a large message gets its own block and is not copied
 	}
 	w.messages = append(w.messages, message...)
 	return nil

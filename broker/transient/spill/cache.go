@@ -2,7 +2,7 @@ package spill
 
 import "sync"
 
-// cacheBlocks is the capacity of the cache: 8 MiB at most.
+// cacheBlocks is the cache capacity in blocks (at most 8 MiB).
 const cacheBlocks = 128
 
 type cacheKey struct {

@@ -2,12 +2,12 @@ package spill
 
 import "github.com/warrenmq/warren/broker/queue"
 
-// Live lists the messages in the entries first to last that are still needed, as
-// queue.State.LiveEntries does. A message that it omits once must never be needed again.
+// Live yields the messages that are still needed in the entry range [first, last], like queue.State.LiveEntries. Once
+// omitted, a message must never become live again.
 type Live func(first, last uint64, yield func(index uint64, ordinals []uint32) bool)
 
-// TrimHead removes the oldest files for as long as they hold no live message. That is cheap, and
-// it is all that a single queue needs when it is consumed in order.
+// TrimHead removes the oldest files, stopping at the first file with a live message. This is cheap, and sufficient for a
+// single queue that is consumed in order.
 func (s *Store) TrimHead(live Live) error {
 	for len(s.files) > 0 {
 		needed := false
@@ -25,9 +25,9 @@ func (s *Store) TrimHead(live Live) error {
 	return nil
 }
 
-// Reclaim examines the first file that ends at or after the entry from. It removes the file if it
-// holds no live message, and rewrites it if at most half of it is live. It returns the entry to
-// continue with, also after an error, or 0 if no file was left to examine.
+// Reclaim examines the first file whose last entry index is >= from. The file is removed if it has no live messages, and
+// compacted if it is at most half live. Even on error, Reclaim returns the index for the next call, or 0 if there was no file
+// to examine.
 func (s *Store) Reclaim(from uint64, live Live) (next uint64, err error) {
 	i := s.search(from)
 	if i == len(s.files) {
@@ -43,8 +43,8 @@ func (s *Store) Reclaim(from uint64, live Live) (next uint64, err error) {
 	return f.last + 1, err
 }
 
-// liveBytes estimates the size of the file's live messages. It takes the messages of a block to be
-// equally large, which overestimates a live message by less than blockBytes.
+// liveBytes estimates the size of the file's live messages by assuming that all messages in a block have the same size. This
+// overestimates by less than blockBytes per live message.
 func (f *file) liveBytes(live Live) (total int64) {
 	n := 0
 	live(f.first, f.last, func(index uint64, ordinals []uint32) bool {
@@ -61,7 +61,7 @@ func (f *file) liveBytes(live Live) (total int64) {
 
 // compact replaces file i with one that holds only its live messages.
 func (s *Store) compact(i int, live Live) error {
-	var refs []queue.Ref // collected first, because live holds a lock
+	var refs []queue.Ref // collected first, because live() holds a lock while it yields
 	live(s.files[i].first, s.files[i].last, func(index uint64, ordinals []uint32) bool {
 		for _, ordinal := range ordinals {
 			refs = append(refs, queue.Ref{Index: index, Ordinal: ordinal})

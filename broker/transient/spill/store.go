@@ -31,7 +31,7 @@ var (
 	ErrCorrupt = errors.New("checksum mismatch")
 )
 
-// Extension ends the name of every file.
+// Extension is the file name extension of spill files.
 const Extension = ".spill"
 
 // Disk is the directory that holds the files.
@@ -48,7 +48,7 @@ type Store struct {
 	disk    Disk
 	bytes   atomic.Uint64
 	cache   cache
-	created uint64 // number of files ever created, which names the next one
+	created uint64 // number of files ever created; used to name the next file
 
 	mu    sync.RWMutex // read-locked during a disk read, so that the file is not removed meanwhile
 	files []*file      // in log order; an entry's messages are all in one file
@@ -68,8 +68,8 @@ func New(disk Disk) *Store { return &Store{disk: disk} }
 // Bytes returns the total size of the files.
 func (s *Store) Bytes() uint64 { return s.bytes.Load() }
 
-// Append writes one file with the messages that fill passes to add, which must be in log order
-// and follow all stored entries. If Append fails, the store is unchanged.
+// Append writes a new file with the messages added by the fill callback. The messages must be in log order and follow all
+// stored entries. If Append fails, the store is unchanged.
 func (s *Store) Append(fill func(add Add) error) error {
 	f, err := s.write(fill)
 	if err != nil || f == nil {
@@ -148,7 +148,7 @@ func (s *Store) search(index uint64) int {
 	return sort.Search(len(s.files), func(i int) bool { return s.files[i].last >= index })
 }
 
-// replace puts a compacted file, or none, in the place of file i, and removes that from the disk.
+// replace replaces file i with compacted, which may be nil, and deletes the old file from disk.
 func (s *Store) replace(i int, compacted *file) error {
 	old := s.files[i]
 	s.mu.Lock()

@@ -93,7 +93,7 @@ func writeMethod(w *bytes.Buffer, c class, m method) {
 	fmt.Fprint(w, "return b\n}\n")
 }
 
-// writeFields calls bits for each run of bit fields, which are packed on the wire, and one for every other field.
+// writeFields calls bits() for each run of bit fields, which are packed on the wire, and one() for each other field.
 func writeFields(w *bytes.Buffer, fields []field, bits func(*bytes.Buffer, []field), one func(field)) {
 	for len(fields) > 0 {
 		if fields[0].Type != "bit" {

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// sampleLifetime is how long a peer's reading counts. Connected peers report at least once per second.
+	// sampleLifetime is how long a peer's clock reading stays valid. Connected peers report at least once per second.
 	sampleLifetime = 4 * time.Second
-	// tolerance is the difference up to which two clocks agree.
+	// tolerance is the largest difference at which two clocks are considered to agree.
 	tolerance = 100 * time.Millisecond
 )
 
@@ -25,8 +25,8 @@ type Reading struct {
 	Cluster int64 // 0 until the node has synchronized
 }
 
-// Clock is one node's estimate. It represents every clock by its base: the Unix time in nanoseconds that the clock
-// would have shown at origin. The base of a clock is constant unless the clock drifts or steps.
+// Clock is one node's estimate of the cluster time. It represents each clock by its base: the Unix time in nanoseconds that
+// the clock would have shown at Clock.origin. A base is constant unless the clock drifts or jumps.
 type Clock struct {
 	wall   func() time.Time
 	origin time.Time
@@ -47,11 +47,11 @@ type sample struct {
 	from, to time.Duration
 }
 
-// baseOf returns the base of the clock that showed t. Of the possible values it picks the one closest to near, so that
-// a delay or a pause never looks like skew.
+// baseOf returns the base of a clock that read t during the sample's interval. Within the possible range, it picks the value
+// closest to the near argument, so that a network delay or a pause is never mistaken for skew.
 func (s sample) baseOf(t, near int64) int64 { return min(max(near, t-int64(s.to)), t-int64(s.from)) }
 
-// New returns a clock that shows wall until it has synchronized.
+// New returns a Clock that follows the given wall clock until it has synchronized.
 func New(wall func() time.Time) *Clock {
 	return &Clock{wall: wall, origin: time.Now(), ready: make(chan struct{}), samples: make(map[string]sample)}
 }
@@ -64,7 +64,7 @@ func (c *Clock) Now() time.Time {
 	return time.Unix(0, c.base.Load()+int64(time.Since(c.origin)))
 }
 
-// Ready is closed when decisions may rely on Now.
+// Ready returns a channel that is closed once callers can rely on Now.
 func (c *Clock) Ready() <-chan struct{} { return c.ready }
 
 // Read returns this node's report to a peer.
@@ -175,7 +175,7 @@ type Skew struct {
 	Spread time.Duration            // between the earliest and the latest of these clocks
 }
 
-// Skew returns false if there is no peer's clock to compare with.
+// Skew measures the clock skew. It returns false if no peer's clock is available for comparison.
 func (c *Clock) Skew() (Skew, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

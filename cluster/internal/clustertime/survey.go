@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// survey holds the wall clocks that a node knows at one moment, as bases.
+// survey is a snapshot of the wall clocks known to a node, each represented by its base (see Clock).
 type survey struct {
 	own        int64
-	bases      []int64 // sorted; includes own
+	bases      []int64 // sorted; includes this node's clock
 	majority   int     // size of a majority of all members
 	olderPeers int     // connected, but running a release that does not report its clock
 }

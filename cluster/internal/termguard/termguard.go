@@ -23,8 +23,8 @@ type Store struct {
 // Arm must be called after raft.NewRaft, which stores the term on its caller's goroutine.
 func (s *Store) Arm() { s.running.Store(true) }
 
-// SetUint64 ends Raft's main loop if the term cannot be stored. It cannot return: Raft would panic over an error, and
-// without one it would act in a term that is not on disk. Raft's deferred cleanup still runs, so Shutdown completes.
+// SetUint64 terminates Raft's main goroutine if the term cannot be stored. Returning an error would make Raft panic, and
+// returning nil would let it act in a term that is not on disk. Deferred cleanup still runs, so Shutdown completes.
 func (s *Store) SetUint64(key []byte, value uint64) error {
 	err := s.StableStore.SetUint64(key, value)
 	if err != nil && string(key) == "CurrentTerm" && s.running.Load() {

@@ -23,7 +23,7 @@ func (d *FS) Hang() {
 	}
 }
 
-// Release ends Hang.
+// Release unblocks the writes and syncs blocked by Hang.
 func (d *FS) Release() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -119,7 +119,7 @@ func (d *FS) Cut(name string, size int64) error {
 	return nil
 }
 
-// hang waits while the disk hangs.
+// hang blocks while the fault injected by Hang is active.
 func (d *FS) hang() error {
 	d.mu.Lock()
 	hung, err := d.hung, d.check()

@@ -65,8 +65,8 @@ func New(seed uint64) *FS {
 	}
 }
 
-// Crash simulates a power failure and returns the disk as the next start finds it. All later calls on d fail. A random
-// prefix of the unsynced directory changes survives, and a random share of the unsynced data.
+// Crash simulates a power failure and returns the disk's state after reboot. All later calls on d fail. A random prefix of
+// the unsynced directory changes and a random subset of the unsynced data survive.
 func (d *FS) Crash() *FS {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -78,7 +78,7 @@ func (d *FS) Crash() *FS {
 	return d.forkLocked()
 }
 
-// Fork is like Crash, but d keeps working, so that an isolated process can run to its end.
+// Fork is like Crash, but d stays usable, so that the old, isolated process can keep running until it exits.
 func (d *FS) Fork() *FS {
 	d.mu.Lock()
 	defer d.mu.Unlock()

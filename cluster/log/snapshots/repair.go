@@ -20,8 +20,8 @@ import (
 // metaBytesMax bounds the search for a flipped bit in a snapshot's metadata, which takes quadratic time.
 const metaBytesMax = 4 << 10
 
-// EnableRepair makes List and Open correct one flipped bit in a snapshot, and log it. The log before a snapshot is
-// compacted, so a group without other replicas has no other way to recover. Call it before the store is used.
+// EnableRepair makes List and Open correct and log a single flipped bit in a snapshot. A single-replica group has no other
+// way to recover, because the entries before a snapshot are compacted. Call it before using the store.
 func (s *Store) EnableRepair(logger *slog.Logger) { s.repairer = &repairer{logger: logger} }
 
 // readMeta reads a snapshot's metadata file, after an attempt to repair it if it is inconsistent.
@@ -34,7 +34,7 @@ func (s *Store) readMeta(id string) ([]byte, error) {
 	m, ok := parseMeta(b, id)
 	state, err := os.Stat(filepath.Join(dir, stateName))
 	if err != nil || (ok && m.Size == state.Size()) {
-		return b, nil // Open reports a missing state
+		return b, nil // Open reports the missing state file
 	}
 	err = s.repairer.repair(dir)
 	if err != nil {
@@ -48,7 +48,7 @@ type repairer struct {
 	logger *slog.Logger
 }
 
-// repair corrects the snapshot in dir if a single bit is flipped. The caller must verify it again.
+// repair corrects a single flipped bit in the snapshot in dir. The caller must then verify the snapshot again.
 func (r *repairer) repair(dir string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -114,8 +114,8 @@ func findFlippedBit(dir string) (file string, bit int64, err error) {
 	return metaName, candidates[0], nil
 }
 
-// locateBit finds the bit that changes the checksum of size bytes by difference. A CRC is linear, so the effect of a
-// bit depends only on its distance from the end. Wider corruption of 100 MB matches a bit once in 10^10 times.
+// locateBit finds the flipped bit that explains a checksum difference in data of the given size. A CRC is linear, so a bit's
+// effect depends only on its distance from the end. For 100 MB, multi-bit corruption gives a false match 1 time in 10^10.
 func locateBit(difference uint64, size int64) (bit int64, ok bool) {
 	effect := uint64(1)
 	for bit = size*8 - 1; bit >= 0; bit-- {

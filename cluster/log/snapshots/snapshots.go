@@ -1,7 +1,7 @@
 // Package snapshots stores the snapshots of one Raft group in a directory, in hashicorp/raft's format.
 //
-// Unlike hashicorp/raft's store, it distinguishes temporary read errors from corruption, and it removes unfinished
-// snapshots. A group therefore never starts without a snapshot that it has on disk.
+// Unlike hashicorp/raft's store, it distinguishes temporary read errors from corruption, and it removes unfinished snapshots.
+// A group therefore never skips an intact snapshot at startup.
 package snapshots
 
 import (
@@ -101,7 +101,7 @@ func (s *Store) meta(id string) (*raft.SnapshotMeta, error) {
 	return meta, nil
 }
 
-// Open returns a snapshot whose checksum is right; log.ErrCorrupt says that it is corrupt.
+// Open verifies a snapshot's checksum and opens it. It returns log.ErrCorrupt if the snapshot is corrupt.
 func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, content, err := s.FileSnapshotStore.Open(id)
 	if err != nil && s.repairer != nil {
@@ -135,8 +135,8 @@ func (s *Store) Create(v raft.SnapshotVersion, index, term uint64, c raft.Config
 	return &sink{SnapshotSink: made, store: s}, nil
 }
 
-// remove deletes the unfinished snapshots that match the pattern ids, so that they do not keep a full disk full. It
-// truncates their files first, because a file that is still open would keep its space.
+// remove frees disk space by deleting the unfinished snapshots whose IDs match the glob pattern. It truncates their files
+// first, because deleting an open file does not free its space.
 func (s *Store) remove(ids string) error {
 	names, err := fs.Glob(os.DirFS(s.dir), ids+unfinished) // the directory's path is not part of the pattern
 	for _, name := range names {

@@ -14,8 +14,8 @@ import (
 	"github.com/warrenmq/warren/cluster/log"
 )
 
-// Verify reads the snapshots below dir without changing them, and returns the number of intact ones. An error that
-// wraps log.ErrCorrupt names the corrupt ones.
+// Verify reads the snapshots under dir without changing them, and returns how many are intact. If any are corrupt, the error
+// lists them and wraps log.ErrCorrupt.
 func Verify(dir string) (intact int, err error) {
 	missing := each(dir, func(_ uint64, wrong error) {
 		if wrong == nil {

@@ -23,7 +23,7 @@ import (
 const (
 	version     = 1
 	roomBytes   = 1 << 20               // reserved disk space; votes and terms are small
-	lockTimeout = 10 * time.Millisecond // short enough for a single attempt
+	lockTimeout = 10 * time.Millisecond // so short that bbolt tries the lock only once
 )
 
 var (
@@ -77,8 +77,8 @@ func readFile(path string) (v values, s sum, err error) {
 	return v, s, errors.Join(err, db.Close())
 }
 
-// bbolt's two meta pages alternately hold the roots of the last two transactions. If the newer is corrupt, bbolt
-// silently uses the older, which would lose a vote. A meta record fits in one sector, so a crash cannot tear it.
+// bbolt's two meta pages hold the roots of the last two transactions. If the newer page is corrupt, bbolt silently falls back
+// to the older page, which would lose a vote. A meta record fits in one sector, so a crash cannot tear it.
 const (
 	metaOffset   = 16 // after the page header
 	metaBytes    = 64 // the last 8 bytes are the FNV-1a hash of the rest

@@ -28,9 +28,8 @@ const (
 	maxTreeDepth = 64
 )
 
-// CheckPages verifies the page tree of a bbolt file that has passed CheckMetas and that no process
-// is writing. bbolt has no checksums there, and panics over a corrupt page on a goroutine of its
-// own, where the caller cannot recover.
+// CheckPages verifies the page tree of a bbolt file. The file must have passed CheckMetas and have no writer. bbolt does not
+// checksum these pages, and a corrupt page makes it panic in a separate goroutine, where the caller cannot recover.
 func CheckPages(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -83,8 +82,7 @@ func (t *pageTree) read(at, n uint64) ([]byte, error) {
 	return b, err
 }
 
-// checkPage verifies a page and everything below it. Its keys must be at least from and, unless
-// to is nil, less than to.
+// checkPage verifies a page and its descendants. All keys must be in the range [from, to). A nil upper bound means no limit.
 func (t *pageTree) checkPage(id uint64, from, to []byte, depth int) error {
 	if id < 2 || id >= t.pages {
 		return fmt.Errorf("invalid reference to page %d in a file of %d pages: %w", id, t.pages, log.ErrCorrupt)

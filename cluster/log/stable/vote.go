@@ -14,10 +14,10 @@ const (
 // Pair is a key and its value.
 type Pair struct{ Key, Value []byte }
 
-// VoteBuffer turns the two writes of a vote into one. hashicorp/raft sets the vote's term and then its
-// candidate. A crash between the two would leave a vote for the previous candidate in the new term, which
-// Raft grants again without comparing logs. Raft acts on a vote only after the second write, so the first
-// can wait in memory. The zero value is ready to use.
+// VoteBuffer combines the two writes of a vote into one. hashicorp/raft sets the vote's term and then its candidate. A crash
+// between the two would record a vote for the previous candidate in the new term, and Raft would grant that vote again
+// without comparing logs. Raft acts on a vote only after the second write, so the first can be buffered in memory. The zero
+// value is ready to use.
 type VoteBuffer struct {
 	mu    sync.Mutex
 	terms map[uint64][]byte // by group

@@ -142,7 +142,7 @@ func (s sum) after(v values, changes []*change) sum {
 	return s
 }
 
-// toggle adds the values to the sum or removes them. one is added to the count for each: 1, or -1 as a uint32.
+// toggle adds values to the sum or removes them. The last argument is 1 to add, or -1 (as a uint32) to remove.
 func (s *sum) toggle(group uint64, keys map[string][]byte, one uint32) {
 	for k, value := range keys {
 		s.crc ^= recordCRC(recordKey(group, []byte(k)), value)

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// DefaultTimeout is how long a node survives a stall.
+	// DefaultTimeout is how long a stall may last before the node exits.
 	DefaultTimeout = 60 * time.Second
 	// DefaultThreshold is how long a source may make no progress before it counts as stalled. It is
 	// well above a slow fsync and leaves time for an election within two seconds.
@@ -36,7 +36,7 @@ type State uint32
 const (
 	Healthy State = iota
 	Stalled
-	Recovering // responds again, but was stalled a few seconds ago
+	Recovering // responding again after a recent stall
 )
 
 // Source is one kind of disk operation.
@@ -73,7 +73,7 @@ type watch struct {
 	Source
 	completed uint64
 	pending   bool
-	blocked   time.Duration // polls without progress, as a duration
+	blocked   time.Duration // time without progress, measured by counting polls
 }
 
 func (w *watch) poll() {

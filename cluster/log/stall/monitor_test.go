@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// observe runs work under a monitor and returns the states that it reported and its error.
+// observe runs work under a Monitor, and returns the reported states and the error from Monitor.Run.
 func observe(t *testing.T, source Source, work func()) (states []State, err error) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
@@ -63,7 +63,7 @@ func TestMonitor(t *testing.T) {
 	}
 }
 
-// A short stall_timeout must not end a node whose healthy disk needs a few seconds to sync a snapshot.
+// A short stall_timeout must not stop a node whose healthy disk needs a few seconds to sync a snapshot.
 func TestTimeoutIsNeverShorterThanTheThreshold(t *testing.T) {
 	for operation, fatal := range map[time.Duration]bool{9 * time.Second: false, 11 * time.Second: true} {
 		synctest.Test(t, func(t *testing.T) {

@@ -21,7 +21,7 @@ func (t *Tracker) Progress() (completed uint64, pending bool) {
 	return completed, t.begun.Load() > completed
 }
 
-// Stable returns a store whose writes t counts.
+// Stable wraps s so that its writes are tracked by t.
 func (t *Tracker) Stable(s raft.StableStore) raft.StableStore { return trackedStable{s, t} }
 
 type trackedStable struct {
@@ -41,7 +41,7 @@ func (s trackedStable) SetUint64(key []byte, value uint64) error {
 	return s.StableStore.SetUint64(key, value)
 }
 
-// Snapshots returns a store whose writes t counts.
+// Snapshots wraps s so that its writes are tracked by t.
 func (t *Tracker) Snapshots(s raft.SnapshotStore) raft.SnapshotStore { return trackedSnapshots{s, t} }
 
 type trackedSnapshots struct {

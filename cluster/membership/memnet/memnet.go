@@ -20,7 +20,7 @@ type Network struct {
 	mu         sync.Mutex
 	rng        *rand.Rand
 	transports map[netip.AddrPort]*Transport
-	crashed    map[netip.AddrPort]bool // addresses that do not respond, not even with a refusal
+	crashed    map[netip.AddrPort]bool // addresses where a dial hangs instead of being refused
 	sides      map[netip.Addr]int      // each host's side of the partition
 	cut        map[[2]netip.Addr]bool  // from, to
 	delay      time.Duration
@@ -64,7 +64,7 @@ func (n *Network) SetDelay(base, jitter time.Duration) {
 	n.delay, n.jitter = base, jitter
 }
 
-// SetLoss drops this share of the packets. Streams lose nothing.
+// SetLoss sets the fraction of packets that are dropped. Streams are not affected.
 func (n *Network) SetLoss(share float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -90,7 +90,7 @@ func (n *Network) Cut(from, to string) {
 	n.cut[[2]netip.Addr{netip.MustParseAddr(from), netip.MustParseAddr(to)}] = true
 }
 
-// Heal removes all partitions and cuts. Streams that were open across one stay dead, as if retransmission had timed
+// Heal removes all partitions and cuts. Streams broken by a partition or cut stay dead, as if TCP retransmission had timed
 // out.
 func (n *Network) Heal() {
 	n.mu.Lock()
@@ -99,7 +99,7 @@ func (n *Network) Heal() {
 	clear(n.cut)
 }
 
-// passes reports whether host from reaches host to.
+// passes reports whether traffic from the first host reaches the second.
 func (n *Network) passes(from, to netip.Addr) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -137,7 +137,7 @@ func (n *Network) packet(from *Transport, to netip.AddrPort) (*Transport, time.D
 	return n.transports[to], n.transitLocked()
 }
 
-// listener returns the transport at an address, or nil. answers is false if not even a refusal would come back, because
+// listener returns the transport at an address, or nil. The boolean is false if a dial would get no response at all, because
 // of a partition or a crash.
 func (n *Network) listener(from *Transport, to netip.AddrPort) (t *Transport, answers bool) {
 	n.mu.Lock()

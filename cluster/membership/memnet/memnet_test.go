@@ -92,7 +92,7 @@ func TestAnAddressIsForOneTransportAtATime(t *testing.T) {
 	}
 }
 
-// accept takes one stream and echoes it.
+// accept accepts one stream and echoes its data.
 func accept(t *Transport) {
 	select {
 	case conn := <-t.StreamCh():
@@ -114,7 +114,7 @@ func echo(conn net.Conn, text string) (string, error) {
 
 func TestStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(2 * giveUp) }) // virtual time ends with the test
+		t.Cleanup(func() { time.Sleep(2 * giveUp) }) // let streams time out before virtual time stops
 		n := New(1)
 		n.SetDelay(time.Second, 0)
 		a, b := listen(t, n, "10.0.0.1:1"), listen(t, n, "10.0.0.2:1")

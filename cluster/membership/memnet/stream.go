@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// giveUp is the delay after which the far end resets a stream whose close was lost.
+// giveUp is how long the remote end takes to reset a stream if the network dropped the close.
 const giveUp = 30 * time.Second
 
 // streamConn is one end of a stream: a pipe to a relay that simulates the network.
@@ -18,8 +18,7 @@ type streamConn struct {
 func (c *streamConn) LocalAddr() net.Addr  { return addr{c.local} }
 func (c *streamConn) RemoteAddr() net.Addr { return addr{c.remote} }
 
-// newStream connects two transports. Each direction has a goroutine, which ends
-// when its writing end is closed.
+// newStream connects two transports. Each direction is relayed by a goroutine, which exits when the sending side is closed.
 func newStream(from, to *Transport) (near, far *streamConn) {
 	nearEnd, nearWire := net.Pipe()
 	farEnd, farWire := net.Pipe()

@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// packetQueue bounds the packets that wait for their reader; more are lost, as in
-// a full socket buffer. streamQueue bounds the streams that wait to be accepted.
+// packetQueue is the maximum number of unread packets. Further packets are dropped, as with a full socket buffer. streamQueue
+// is the size of the accept backlog for streams.
 const (
 	packetQueue = 1024
 	streamQueue = 128

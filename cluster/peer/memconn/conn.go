@@ -22,8 +22,7 @@ type Conn struct {
 	closed        bool
 }
 
-// flow is one direction. Its fields are guarded by the network's mutex, which
-// cond uses too.
+// flow is one direction of a connection. Its fields are guarded by the network's mutex, which is also cond's lock.
 type flow struct {
 	cond     *sync.Cond
 	from, to string
@@ -47,10 +46,10 @@ type segment struct {
 	data []byte
 	due  time.Time
 	end  error
-	held bool // written during a pause of the writer
+	held bool // written while the sending host was paused
 }
 
-// pair makes both ends; n.mu is held.
+// pair creates both ends of a connection. The caller holds n.mu.
 func (n *Network) pair(near, far Addr) (*Conn, *Conn) {
 	there := &flow{cond: sync.NewCond(&n.mu), from: hostOf(string(near)), to: hostOf(string(far))}
 	back := &flow{cond: sync.NewCond(&n.mu), from: there.to, to: there.from}
@@ -103,7 +102,7 @@ func (c *Conn) take(s *segment, b []byte) int {
 		c.in.segments[0] = segment{}
 		c.in.segments = c.in.segments[1:]
 	}
-	c.in.cond.Broadcast() // the writer may have waited for room
+	c.in.cond.Broadcast() // the writer may be waiting for buffer space
 	return k
 }
 
@@ -141,7 +140,7 @@ func (c *Conn) Write(b []byte) (int, error) {
 
 // told reports whether the peer's close has arrived. Writes start to fail at the same instant as reads, not earlier.
 func (c *Conn) told() bool {
-	for i := range c.in.segments { // an earlier segment is due later if the latency has fallen
+	for i := range c.in.segments { // if the latency was lowered, an earlier segment may have a later arrival time
 		s := &c.in.segments[i]
 		if time.Now().Before(s.due) || !c.network.passes(c.in, s) {
 			return false

@@ -2,9 +2,9 @@ package memconn
 
 import "syscall"
 
-// Refuse acts like a firewall that rejects the connections that from opens to another host.
-// Established ones are reset at both ends, and new ones fail with ECONNREFUSED although the
-// host is up. Connections that the other host opens still work. Calls nest.
+// Refuse simulates a firewall that rejects connections opened by the first host to the second. Established connections are
+// reset at both ends, and dials fail with ECONNREFUSED although the target is up. Connections opened in the opposite
+// direction still work. Calls may be nested.
 func (n *Network) Refuse(from, to string) (admit func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

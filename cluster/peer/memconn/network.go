@@ -69,7 +69,7 @@ func (n *Network) path(from, to string) *path {
 	return p
 }
 
-// open reports whether bytes travel from one host to the other now.
+// open reports whether traffic currently flows from the first host to the second.
 func (n *Network) open(from, to string) bool {
 	return !n.path(from, to).cut && !n.gone[from] && !n.gone[to]
 }
@@ -251,7 +251,7 @@ func opError(op, addr string, err error) error {
 // Addr is the "host:port" address of an endpoint.
 type Addr string
 
-// Network names the kind of address.
+// Network returns the network name, "mem".
 func (Addr) Network() string { return "mem" }
 
 func (a Addr) String() string { return string(a) }

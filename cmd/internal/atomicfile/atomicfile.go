@@ -24,7 +24,7 @@ func Replace(temp *os.File, path string, content []byte) error {
 
 // SyncDir makes the entries of a directory durable.
 func SyncDir(name string) error {
-	if runtime.GOOS == "windows" { // it cannot sync a directory
+	if runtime.GOOS == "windows" { // Windows cannot sync a directory
 		return nil
 	}
 	dir, err := os.Open(name)

@@ -1,5 +1,5 @@
-// Package cmdline finds the flags that a command would misread. By itself, pflag keeps only the
-// last value of a repeated flag, and an empty value looks like an omitted flag.
+// Package cmdline detects flags that a command would misinterpret. Without it, pflag silently keeps
+// only the last value of a repeated flag, and an empty value looks like an omitted flag.
 package cmdline
 
 import (
@@ -47,8 +47,8 @@ func Overridden(flags *pflag.FlagSet) (names []string) {
 	return names
 }
 
-// Check refuses overridden flags, and empty values or list items of flags that are not in mayBeEmpty.
-// The error quotes no value, which may be a password.
+// Check rejects flags repeated with different values. It also rejects empty values and empty list items, except for
+// the flags in mayBeEmpty. The error never includes a value, because it may be a password.
 func Check(flags *pflag.FlagSet, mayBeEmpty ...string) (err error) {
 	if names := Overridden(flags); len(names) > 0 {
 		return fmt.Errorf("%s was given more than once with different values; it takes only one", spelling(flags.Lookup(names[0])))

@@ -27,22 +27,22 @@ type Port struct {
 	Serve func(ctx context.Context, e listener.Endpoint) error
 }
 
-// When says under which condition a running plugin opens a port. A plugin that only a listener setting has turned on
-// opens no port that the operator has not asked for.
+// When is the condition under which a running plugin opens a port. A plugin enabled only by a listener setting
+// opens only the explicitly configured ports.
 type When int
 
 // The conditions.
 const (
-	// Always is for a configured address.
+	// Always opens the port unconditionally. It is used for explicitly configured addresses.
 	Always When = iota
-	// IfNamed is for a default port: the plugin or a dependent is in enabled_plugins or was enabled by a command.
+	// IfNamed opens a default port if enabled_plugins or an enable command names the plugin or a dependent plugin.
 	IfNamed
-	// IfNamedInConfiguration is for the default port of a plugin that has a configured TLS listener. Disabling and
-	// enabling such a plugin by command must not add a port without TLS.
+	// IfNamedInConfiguration is like IfNamed, but ignores commands. It is used if the plugin has a TLS listener,
+	// so that disabling and re-enabling the plugin by command does not open a port without TLS.
 	IfNamedInConfiguration
 )
 
-// Wanted reports whether the port is opened, given the plugins that enabled_plugins and commands name.
+// Wanted reports whether to open the port, given the plugins named in enabled_plugins and in enable commands.
 func (p *Port) Wanted(byConfiguration, byCommand []string) bool {
 	names := func(list []string) bool { return slices.Contains(plugins.WithDependencies(list), p.Plugin) }
 	return p.When == Always || names(byConfiguration) || (p.When == IfNamed && names(byCommand))
@@ -85,13 +85,13 @@ func (r *Runner) open(p *Port) (open *openPort, err error) {
 
 func (p *openPort) stop() {
 	p.cancel()
-	p.sockets.Close() // it fails only if Serve has closed it
+	p.sockets.Close() // fails only if Serve has already closed the sockets
 }
 
 func (r *Runner) serve(p *Port, open *openPort) {
 	r.watch(open.scope, p.Title, func() error { return p.Serve(open.ctx, open.endpoint) })
 	for _, addr := range open.sockets.Addrs() {
-		r.cfg.Logger.Info("started " + p.Title + " listener on " + addr.String()) // RabbitMQ's words, which scripts wait for
+		r.cfg.Logger.Info("started " + p.Title + " listener on " + addr.String()) // same text as RabbitMQ; scripts wait for it
 	}
 }
 

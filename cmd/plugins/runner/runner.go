@@ -1,7 +1,7 @@
 // Package runner opens, serves and closes the listeners of a node's optional protocols, and applies
 // rabbitmq-plugins commands while the node runs.
 //
-// It knows no protocol. A command either takes effect and is recorded in the data directory, or changes nothing.
+// It is protocol-agnostic. A command either takes effect and is recorded in the data directory, or changes nothing.
 package runner
 
 import (
@@ -23,7 +23,7 @@ type Config struct {
 	Dir string // the data directory
 	// Named are the plugins in the setting enabled_plugins.
 	Named []string
-	// Configured holds, for each plugin that the configuration turns on, the setting that does so.
+	// Configured maps each plugin enabled in the configuration to the setting that enables it.
 	Configured map[string]string
 	// Required are the plugins without which the node must not start. The failure of any other plugin is logged.
 	Required []string
@@ -31,7 +31,7 @@ type Config struct {
 	Invalid map[string]error
 	Ports   []Port
 	Mounts  []Mount
-	// Changed, if set, is given the running plugins after the start and after each command.
+	// Changed, if set, is called with the running plugins after Start and after each command.
 	Changed func(running []string)
 
 	Listen func(addr string) (net.Listener, error)
@@ -91,8 +91,8 @@ func Open(cfg Config) (*Runner, error) {
 	return r, nil
 }
 
-// Start serves clients until Close. It first reads the data directory again, because a command that ran before the
-// node had a control socket could only write to it.
+// Start serves clients until Close. It first reloads the choices from the data directory, because a command that ran
+// before the control socket existed would have written its change there.
 func (r *Runner) Start() error {
 	r.changing.Lock()
 	defer r.changing.Unlock()
@@ -177,8 +177,8 @@ func (r *Runner) Status() plugins.Status {
 
 func (r *Runner) configured() []string { return slices.Collect(maps.Keys(r.cfg.Configured)) }
 
-// prepare opens the ports that choices call for and returns the new state, without changing the current one.
-// It fails if one of the required plugins or their dependencies cannot start.
+// prepare opens the ports needed for the given choices and returns the new state, leaving the current state unchanged.
+// It fails if a required plugin or one of its dependencies cannot start.
 func (r *Runner) prepare(choices plugins.Choices, required []string) (state, error) {
 	next := state{choices.Explicit(r.configured()), make(map[string]*scope), make(map[*Port]*openPort), make(map[string]error)}
 	enabled := plugins.WithDependencies(next.explicit)

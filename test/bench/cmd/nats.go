@@ -99,7 +99,7 @@ func (c natsCluster) connect(node int) (*natsClient, error) {
 	return &natsClient{node: n.Name, conn: conn, js: js, closed: make(chan struct{})}, nil
 }
 
-// Leaders reports the leader of each queue's consumer, provided that the stream's leader is in place too.
+// Leaders returns the leader of each queue's consumer, or -1 if the queue's stream is not led by the expected node.
 func (c natsCluster) Leaders(ctx context.Context, t bench.Topology) ([]int, error) {
 	client, err := c.connect(0)
 	if err != nil {
@@ -176,7 +176,7 @@ func (c *natsClient) Declare(ctx context.Context, t bench.Topology, queue int) e
 	if t.Routing == bench.Topic {
 		config.FilterSubjects = t.Bindings(queue)
 	}
-	// JetStream drops a request that arrives while the stream's leadership moves. Repeating it is harmless.
+	// JetStream drops requests during a stream's leadership transfer. Retrying the request is harmless.
 	if err := retry(ctx, attemptLimit, func(ctx context.Context) error {
 		_, err := c.js.CreateConsumer(ctx, stream, config)
 		return err

@@ -35,7 +35,7 @@ func publishSection(dir string, files []string, mode string, write func(docs str
 	return nil
 }
 
-// loadReports reads one report of each mode. For a mode without a file in files, it uses the newest one in dir.
+// loadReports reads one report per mode from the given files. A missing mode falls back to its newest report in dir.
 func loadReports(dir string, files []string, modes ...string) (map[string]*bench.Report, error) {
 	reports := map[string]*bench.Report{}
 	load := func(path string) error {

@@ -2,9 +2,9 @@ package history
 
 import "slices"
 
-// checkStoredOnce finds queues that delivered two different attempts of one message. Unlike a
-// redelivery, that shows two stored copies: a resend was not deduplicated, or two transactions
-// consumed the same input.
+// checkStoredOnce finds queues that delivered two different publish attempts of the same message.
+// Unlike a redelivery, this proves that two copies were stored: either a resend was not deduplicated,
+// or two transactions consumed the same input.
 func checkStoredOnce(events []Event) (found []Violation) {
 	attempts := map[copyID][]int64{}
 	for _, e := range events {
@@ -19,10 +19,10 @@ func checkStoredOnce(events []Event) (found []Violation) {
 	return found
 }
 
-// checkTransactions requires that a transaction's messages arrive in all their queues or in none,
-// and that this matches the result that its client got.
+// checkTransactions checks that a transaction's messages arrive in all their queues or in none,
+// consistent with the commit result that the client received.
 //
-// The final drain does not wait for an unconfirmed input, so its outputs may be missing.
+// If a transaction's input message was never confirmed, its outputs may be missing: the final drain does not wait.
 func checkTransactions(events []Event, l *Ledger) (found []Violation) {
 	type output struct {
 		copyID

@@ -74,8 +74,8 @@ func Check(events []Event) []Violation {
 	return found
 }
 
-// checkDeadlines finds work that missed a checkpoint. A message that never arrived is lost,
-// unless its queue still held messages at the end. Everything else is stuck.
+// checkDeadlines finds operations that missed a checkpoint. A message that never arrived is reported as
+// lost if its queue was empty at the end. All other cases are reported as stuck.
 func checkDeadlines(events []Event, final *Ledger) (found []Violation) {
 	nonEmpty := map[string]bool{}
 	for _, e := range events {

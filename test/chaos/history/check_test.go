@@ -168,7 +168,7 @@ func TestGapsCountFromTheFaultAndOnlyForTheMajority(t *testing.T) {
 		}
 	}
 	add("majority", Confirm, 1, 12, 13, 14, 15, 16, 17, 18, 19)
-	add("majority", Deliver, 1, 11, 12, 15, 16, 17, 18, 19) // one gap spans the healing
+	add("majority", Deliver, 1, 11, 12, 15, 16, 17, 18, 19) // one gap spans the Heal event
 	add("victim", Confirm, 1, 18, 19)
 	add("victim", Deliver, 1, 19)
 	slices.SortStableFunc(events, func(a, b Event) int { return int(a.At - b.At) })

@@ -31,14 +31,13 @@ func checkOrigins(events []Event, l *Ledger) (found []Violation) {
 	return found
 }
 
-// checkDuplicates finds deliveries without the redelivered flag of messages that a consumer
-// had already received.
+// checkDuplicates finds repeated deliveries that lack the redelivered flag.
 //
-// Two unflagged deliveries are always wrong. An unflagged delivery after a flagged one can be
-// the original that was overtaken on its way to another consumer. That is accepted within
-// readDelay, unless the original's node was paused at the time of the flagged delivery. In that
-// case it is accepted only for a message that was published before the pause, because a process
-// can be suspended between its last check and its write to the socket.
+// Two unflagged deliveries of a message are always a violation. An unflagged delivery after a flagged
+// one may be the original, overtaken by a redelivery to another consumer, so it is allowed within
+// readDelay. A different rule applies if the original's node was paused during the redelivery: the
+// original is allowed at any time, but only if the message was published before the pause, because
+// a process can be suspended between its last check and its write to the socket.
 func checkDuplicates(events []Event, l *Ledger) (found []Violation) {
 	type seen struct {
 		first     Event
@@ -77,9 +76,9 @@ func checkDuplicates(events []Event, l *Ledger) (found []Violation) {
 	return found
 }
 
-// checkOrder finds confirmed messages that a subscription received after a later message of
-// the same publisher. A flagged message may have been requeued behind later ones, so it is
-// exempt, except on its first delivery from a deferred queue, which had no earlier consumer.
+// checkOrder finds confirmed messages that a subscription received out of publish order. A message
+// flagged as redelivered is exempt, because it may have been requeued behind later messages. The
+// exemption does not cover a first delivery from a deferred queue, which had no earlier consumer.
 func checkOrder(events []Event, l *Ledger) (found []Violation) {
 	type flow struct {
 		subscription int
@@ -133,8 +132,8 @@ func checkStreams(events []Event, l *Ledger) (found []Violation) {
 	return found
 }
 
-// checkSingleActive finds consumers that take turns between a recovery and the next fault.
-// During a fault, clients cannot tell two active consumers from repeated failovers.
+// checkSingleActive finds single-active-consumer queues whose deliveries alternate between consumers. It checks
+// only fault-free periods, because during a fault, repeated failovers look like two active consumers.
 func checkSingleActive(events []Event, l *Ledger) (found []Violation) {
 	var healthy bool
 	var since time.Duration

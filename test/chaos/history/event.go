@@ -14,14 +14,14 @@ type Type string
 const (
 	// Declare sets the Rules for Queue. A queue without this event has the zero Rules.
 	Declare Type = "declare"
-	// Publisher announces a Client on Node that publishes until the campaign ends. Node is 0 if it changes.
+	// Publisher registers a Client that publishes through Node until the campaign ends. Node is 0 if the node varies.
 	Publisher Type = "publisher"
 	// Publish is recorded before Client sends message Seq through Node. If the message is
 	// confirmed, it must arrive in all Queues.
 	Publish Type = "publish"
 	// Confirm is the basic.ack, accepted outcome, RECEIPT, PUBACK or PUBREC for message Seq of Client.
 	Confirm Type = "confirm"
-	// Unconfirmed is a refusal or a closed channel. The message may still arrive.
+	// Unconfirmed means that a publish was rejected or its channel closed. The message may still arrive.
 	Unconfirmed Type = "unconfirmed"
 	// Deliver is message Seq of Client, received from Queue by Subscription on Node.
 	// An MQTT subscriber has a Name in place of a Subscription.
@@ -34,7 +34,7 @@ const (
 	Metadata Type = "metadata"
 	// Depth is the Count of messages left in Queue after the final drain.
 	Depth Type = "depth"
-	// Complete is the PUBCOMP that ends an Open Confirm, or the PUBREL that ends an Open Deliver from Queue.
+	// Complete ends an MQTT QoS 2 exchange (see Event.Open): PUBCOMP after a Confirm, or PUBREL after a Deliver.
 	Complete Type = "complete"
 	// Resume is the CONNACK for Client on Node. Client has a persistent MQTT session.
 	Resume Type = "resume"
@@ -51,7 +51,7 @@ const (
 	Ack Type = "ack"
 	// Cancel is the Outcome of a request to cancel the scheduled message Seq of Client.
 	Cancel Type = "cancel"
-	// Reschedule is the Outcome of a request to make the scheduled message Seq of Client Due at another time.
+	// Reschedule records the Outcome of a request to move scheduled message Seq of Client to the new time in Due.
 	Reschedule Type = "reschedule"
 	// Browse is message Seq of Client, shown to Subscription while no consumer reads Queue.
 	Browse Type = "browse"
@@ -59,7 +59,7 @@ const (
 	QueuePaused Type = "queue-paused"
 	// QueueResuming is recorded before a request to resume Queue.
 	QueueResuming Type = "queue-resuming"
-	// QueueResumed is the Outcome of that request.
+	// QueueResumed records the Outcome of a request to resume Queue.
 	QueueResumed Type = "queue-resumed"
 )
 
@@ -69,8 +69,8 @@ const (
 	Start Type = "start"
 	// Fault begins a fault of kind Name. It may destroy the transient queues of Nodes.
 	Fault Type = "fault"
-	// Outage is recorded just before a fault takes Nodes out of service, or out of the
-	// majority. It replaces the previous outage of the same fault.
+	// Outage is recorded just before a fault takes Nodes out of service or cuts them off from the
+	// majority. It supersedes any earlier Outage event of the same fault.
 	Outage Type = "outage"
 	// Paused is recorded after Node's process was suspended.
 	Paused Type = "paused"
@@ -84,7 +84,7 @@ const (
 	Checkpoint Type = "checkpoint"
 	// Recovered means that the cluster is fully replicated again after a fault.
 	Recovered Type = "recovered"
-	// Exit is the end of Node's process, when the injector did not kill it.
+	// Exit means that Node's process exited without being killed by the injector.
 	Exit Type = "exit"
 	// Digests holds one sample of the Replicas of all nodes.
 	Digests Type = "digests"
@@ -151,7 +151,7 @@ type Rules struct {
 	AtLeastOnce bool `json:"at_least_once,omitempty"`
 	// ExactlyOnce queues never deliver a message twice, not even with a flag.
 	ExactlyOnce bool `json:"exactly_once,omitempty"`
-	// SessionOrdered queues make the first deliveries of each publisher's messages in order, across connections.
+	// SessionOrdered queues deliver each publisher's messages in order across connections, ignoring redeliveries.
 	SessionOrdered bool `json:"session_ordered,omitempty"`
 	// SingleActive queues have several consumers, of which one is active.
 	SingleActive bool `json:"single_active,omitempty"`
@@ -159,21 +159,21 @@ type Rules struct {
 	Delay time.Duration `json:"delay,omitempty"`
 	// Stream names the stream that this reader reads from its first offset.
 	Stream string `json:"stream,omitempty"`
-	// Filtered readers of a stream skip offsets.
+	// Filtered means that the stream reader uses a filter, and so may skip offsets.
 	Filtered bool `json:"filtered,omitempty"`
 	// Grouped queues deliver the messages of a key in order, to one consumer at a time.
 	Grouped bool `json:"grouped,omitempty"`
 	// Lateness is how long after its due time a healthy cluster may deliver a scheduled message.
 	Lateness time.Duration `json:"lateness,omitempty"`
-	// RelativeTimes queues get messages whose delay begins when the broker stores them.
+	// RelativeTimes means that a message's delay is measured from when the broker stores the message.
 	RelativeTimes bool `json:"relative_times,omitempty"`
-	// Rate is a quota in messages per second, which publishers on RateNodes nodes share. They may exceed it by Burst messages.
+	// Rate is a quota in messages per second, shared by publishers on RateNodes nodes. Burst extra messages are allowed.
 	Rate      int `json:"rate,omitempty"`
 	RateNodes int `json:"rate_nodes,omitempty"`
 	Burst     int `json:"burst,omitempty"`
 	// Capacity is the number of messages that a storage quota allows. The publisher may be blocked until the final drain.
 	Capacity int `json:"capacity,omitempty"`
-	// Measured queues count for confirm and delivery gaps. Their clients use these two nodes.
+	// Measured queues are included in the confirm and delivery gap statistics. Their clients use the two nodes below.
 	Measured      bool `json:"measured,omitempty"`
 	PublisherNode int  `json:"publisher_node,omitempty"`
 	ConsumerNode  int  `json:"consumer_node,omitempty"`

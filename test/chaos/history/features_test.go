@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// featureCase is a history, and the kinds of all its violations.
+// featureCase is a test history and the kinds of violations expected in it.
 type featureCase struct {
 	name   string
 	events []Event
@@ -34,7 +34,7 @@ func checkCases(t *testing.T, common []Event, cases []featureCase) {
 
 var finalCheckpoint = Event{At: at(90), Since: at(80), Type: Checkpoint, Final: true}
 
-// stored is a delivery of one attempt of message 1.
+// stored returns a Deliver event for the given publish attempt of message 1.
 func stored(t float64, queue string, attempt int64) Event {
 	e := flagged(deliver(t, 1, 1))
 	e.Queue, e.Attempt = queue, attempt

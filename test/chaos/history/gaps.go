@@ -21,9 +21,9 @@ type FaultStats struct {
 	Exits int `json:"exits"`
 	// During is measured from the start of the fault, for clients of nodes in the majority.
 	During Gaps `json:"during"`
-	// AfterHealing is measured from the healing until the next fault, for all clients.
+	// AfterHealing is measured from the Heal event until the next fault, for all clients.
 	AfterHealing Gaps `json:"after_healing"`
-	// Target is the goal for During. It is information and never fails a campaign.
+	// Target is the goal for During. It is informational: missing it never fails a campaign.
 	Target Gaps `json:"target"`
 }
 
@@ -33,8 +33,8 @@ type timeline struct {
 	confirms, deliveries []time.Duration
 }
 
-// window is a period in which gaps are measured. A gap counts if it overlaps the period from
-// start to end. Its length is taken between start and cutoff.
+// window is a period in which gaps are measured. A gap is included if it overlaps [start, end],
+// and its length is clipped to [start, cutoff].
 type window struct {
 	start, end, cutoff time.Duration
 	excluded           []int
@@ -93,7 +93,7 @@ func measureFaults(events []Event) []FaultStats {
 	return stats
 }
 
-// timelines relies on each measured queue having one publisher with the queue's name.
+// timelines returns each measured queue's timeline. It assumes one publisher per queue, named after the queue.
 func timelines(events []Event) map[string]*timeline {
 	all := map[string]*timeline{}
 	for _, e := range events {

@@ -5,13 +5,13 @@ import "slices"
 // group is one key of a Grouped queue. All its messages come from one publisher.
 type group struct{ queue, key string }
 
-// checkKeyOrder finds messages of a key that overtook an earlier one. A subscription may get a
-// message only if each earlier message was acknowledged or was delivered to that subscription.
-// With a prefetch count of 1, each earlier message must have been acknowledged. That shows that a
-// requeued message comes again before the later ones.
+// checkKeyOrder finds messages that overtook an earlier message with the same key. A subscription may
+// receive a message only if every earlier message was acknowledged or delivered to that subscription.
+// With a prefetch count of 1, every earlier message must have been acknowledged. This verifies that a
+// requeued message is redelivered before later messages.
 //
-// An acknowledgement can be lost, and its message then comes again. It must still come before the
-// later messages of its key. Both rules also hold for a consumer that was evicted.
+// If an acknowledgement is lost, the message is redelivered, and must still precede the later messages
+// with its key. Both rules also apply to a consumer that was evicted.
 func checkKeyOrder(events []Event, l *Ledger) (found []Violation) {
 	type owner struct {
 		group
@@ -54,11 +54,11 @@ func checkKeyOrder(events []Event, l *Ledger) (found []Violation) {
 	return found
 }
 
-// checkKeyOwners finds two subscriptions that held messages of one key at the same time.
+// checkKeyOwners finds two subscriptions that held messages with the same key at the same time.
 //
-// A consumer does not notice at once that it was evicted or has lost its connection. The broker
-// then ignores its acknowledgement, and the message is acknowledged a second time. A subscription
-// therefore certainly held a message only if it sent the message's only acknowledgement.
+// A consumer may keep acknowledging for a while after it was evicted or lost its connection. The broker
+// ignores these acknowledgements, so the messages are redelivered and acknowledged again. The check
+// therefore counts a subscription as a message's holder only if it sent the only acknowledgement.
 func checkKeyOwners(events []Event, l *Ledger) (found []Violation) {
 	acks := map[copyID]int{}
 	lastDelivery := map[copyID]map[int]int{} // by subscription: the index in events

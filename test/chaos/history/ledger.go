@@ -37,7 +37,7 @@ type message struct {
 type progress struct {
 	node                 int
 	confirmed, delivered time.Duration
-	consumed             bool // at least one of its queues has a consumer during the faults
+	consumed             bool // at least one of the publisher's queues has a consumer during the faults
 }
 
 // retainedReader reads the retained messages of a publisher through a node.
@@ -46,8 +46,8 @@ type retainedReader struct {
 	node   int
 }
 
-// Ledger tracks the work that the broker still owes. A running campaign uses it to know when
-// to stop waiting, and Check replays the history through it.
+// Ledger tracks the confirms and deliveries that are still outstanding. A running campaign uses it
+// to decide when to stop waiting, and Check replays the history through it.
 type Ledger struct {
 	rules      map[string]Rules
 	publishers map[string]*progress
@@ -56,7 +56,7 @@ type Ledger struct {
 	delivered  map[copyID]bool
 	owed       map[copyID]bool // confirmed and not delivered
 	lostQueues map[string]bool
-	open       map[copyID]time.Duration         // when QoS 2 exchanges began; a publisher's has no queue
+	open       map[copyID]time.Duration         // start times of unfinished QoS 2 exchanges; publisher entries have no queue name
 	lastRead   map[retainedReader]time.Duration // when the newest successful subscription began
 }
 

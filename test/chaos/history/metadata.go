@@ -25,7 +25,7 @@ const (
 	OK       Outcome = "ok"
 	NotFound Outcome = "not-found"
 	Conflict Outcome = "conflict" // the object exists with other arguments
-	Refused  Outcome = "refused"  // a transaction or request took no effect
+	Refused  Outcome = "refused"  // the transaction or request had no effect
 	Unknown  Outcome = "unknown"
 )
 
@@ -33,7 +33,7 @@ const (
 type Operation struct {
 	Object  string  `json:"object"`
 	Verb    Verb    `json:"verb"`
-	Variant int     `json:"variant,omitempty"` // Create: which arguments it declares, from 1
+	Variant int     `json:"variant,omitempty"` // Create: which set of arguments is declared, numbered from 1
 	Outcome Outcome `json:"outcome"`
 }
 
@@ -61,8 +61,8 @@ var objectModel = porcupine.Model{
 	},
 }
 
-// checkMetadata finds objects whose operations are not linearizable. It names the first
-// answer that no order of the operations explains.
+// checkMetadata finds objects whose operations are not linearizable. It reports the first
+// response that is inconsistent with every possible order of the operations.
 func checkMetadata(events []Event) (found []Violation) {
 	objects := map[string][]Event{}
 	for _, e := range events {

@@ -59,7 +59,7 @@ func checkRetained(events []Event, l *Ledger) (found []Violation) {
 		at  time.Duration
 		seq int
 	}
-	confirms := map[string][]confirmation{} // by publisher; both fields of the confirmations ascend
+	confirms := map[string][]confirmation{} // by publisher; each slice is ascending in both fields
 	for _, e := range events {
 		list := confirms[e.Client]
 		switch {

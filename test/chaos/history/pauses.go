@@ -3,10 +3,10 @@ package history
 import "time"
 
 // checkPauses finds messages that were both published and delivered while their queue was paused.
-// An older message may have been on its way to the consumer already.
+// Messages published before the pause are exempt, because they may already have been in flight.
 //
-// A request to resume that had an unknown outcome can take effect until the cluster has recovered,
-// so the pauses that begin in that time do not count.
+// A resume request with an unknown outcome may take effect at any time until the cluster recovers,
+// so pauses that begin in that period are not checked.
 func checkPauses(events []Event, l *Ledger) (found []Violation) {
 	pausedAt := map[string]time.Duration{}
 	inDoubt := map[string]bool{}

@@ -23,7 +23,7 @@ func healthyPeriods(events []Event) (healthy periods) {
 	return healthy
 }
 
-// cover reports whether one period contains both times.
+// cover reports whether a single period contains the whole interval [from, to].
 func (ps periods) cover(from, to time.Duration) bool {
 	return slices.ContainsFunc(ps, func(p period) bool { return p.from <= from && to <= p.to })
 }

@@ -63,7 +63,7 @@ func (r *Recorder) Flush() error {
 	return r.err
 }
 
-// Read parses a history. It ignores a truncated last line, which a killed campaign leaves.
+// Read parses a history. It ignores a truncated last line, which can occur if the campaign was killed.
 func Read(r io.Reader) ([]Event, error) {
 	var events []Event
 	for d := json.NewDecoder(r); ; {

@@ -13,8 +13,8 @@ type schedule struct {
 	canceled         bool
 }
 
-// checkSchedules finds scheduled messages that arrived early, late, or after they were canceled. A message is late only
-// if the cluster was healthy from its due time until the limit.
+// checkSchedules finds scheduled messages that arrived early, late, or after being canceled. A message counts as late
+// only if the cluster was healthy for the whole Rules.Lateness period after the message's due time.
 func checkSchedules(events []Event, l *Ledger) (found []Violation) {
 	schedules := map[messageID]*schedule{}
 	for _, e := range events {

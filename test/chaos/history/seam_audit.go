@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// checkAudit compares a queue's ledger with the history. allowed is the union of the paths of all messages.
+// checkAudit compares a queue's ledger with the history. The `allowed` argument merges the paths of all messages.
 func (q *seamQueue) checkAudit(audit Event, allowed *paths) (found []Violation) {
 	c := audit.Counts
 	if c == nil {
@@ -41,8 +41,8 @@ func sum(counts map[string]int) (total int) {
 	return total
 }
 
-// forbiddenReasons lists the reasons in a ledger that were allowed for no message. The workload's dead-letter
-// routes have no cycles, and its faults always leave an intact copy of a record.
+// forbiddenReasons lists the removal reasons in a ledger that the history cannot explain. Cycles and corruption are
+// never valid reasons: the workload has no dead-letter cycles, and faults always leave an intact copy of each record.
 func (q *seamQueue) forbiddenReasons(audit Event, allowed *paths) (problems []string) {
 	check := func(what string, counts map[string]int, allows func(reason string) bool) {
 		for reason, n := range counts {
@@ -69,7 +69,7 @@ type bound struct {
 	open             bool // the history gives no upper bound
 }
 
-// bounds returns the ranges of a queue's counts. forwarded says whether it can get messages from other queues.
+// bounds returns the allowed range of each count. `forwarded` means that other queues can send messages to this queue.
 func (q *seamQueue) bounds(c *Counts, forwarded bool, healthy periods) []bound {
 	sends := q.events[SeamPublish]
 	sent, stored, actions := map[int]bool{}, map[int]bool{}, map[Action]int{}
@@ -98,8 +98,8 @@ func (q *seamQueue) bounds(c *Counts, forwarded bool, healthy periods) []bound {
 // attemptTime is how long a node waits for a queue's leader before it repeats a request.
 const attemptTime = 1500 * time.Millisecond
 
-// reported bounds a count by the numbers in the responses to one type of request. If a node has repeated a purge,
-// its response counts only the last attempt.
+// reported derives a count's bounds from the totals in the responses to one request type. A purge that the node may
+// have retried gives no upper bound, because its response counts only the last attempt.
 func (q *seamQueue) reported(request Type, name string, got int, healthy periods) bound {
 	b := bound{name: name, got: got}
 	for _, e := range q.events[request] {

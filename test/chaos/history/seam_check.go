@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// checkSeams checks each audited round of the seam workload by itself.
+// checkSeams checks each audited round of the seam workload independently.
 func checkSeams(events []Event) (found []Violation) {
 	rounds := map[int][]Event{}
 	for _, e := range events {
@@ -71,7 +71,7 @@ func (p *paths) forbids(e Event) bool {
 	return !ok || e.At < earliest
 }
 
-// lastHolder returns the last queue that is known to have held a message which no consumer has accepted.
+// lastHolder returns the last queue known to have held a message. owed is false if a consumer accepted the message.
 func lastHolder(events []Event) (queue string, owed bool) {
 	for _, e := range events {
 		switch {
@@ -97,8 +97,8 @@ func describe(events []Event) string {
 	return b.String()
 }
 
-// discardMatching pairs each missing message with its own discard in a ledger, for a reason that was allowed for
-// that message. A purge of 3 messages thus explains 3 missing messages, and not all that were published before it.
+// discardMatching matches missing messages one-to-one with the discards in the ledgers. A discard's reason must be
+// valid for its message. A purge of 3 messages thus explains only 3 missing messages, not every earlier message.
 type discardMatching struct {
 	round    *round
 	assigned map[exit][]*paths

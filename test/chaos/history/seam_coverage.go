@@ -2,8 +2,8 @@ package history
 
 import "slices"
 
-// checkSeamCoverage rejects a history that would pass checkSeams for lack of evidence: a queue whose ledger was not
-// read, or a workload whose clients never got a message through.
+// checkSeamCoverage rejects a history that would pass checkSeams vacuously, because a queue's ledger was never read
+// or no message ever got from a publisher to a consumer.
 func checkSeamCoverage(events []Event) (found []Violation) {
 	type roundQueue struct {
 		round int

@@ -7,11 +7,11 @@ import "time"
 const (
 	// SeamConfigure gives Queue new Settings, by a declaration or by setting or removing its policy.
 	SeamConfigure Type = "seam-configure"
-	// SeamPublish is one send of message Seq to Queue. TTL is the message's own.
+	// SeamPublish is one attempt to publish message Seq to Queue. TTL is the per-message TTL.
 	SeamPublish Type = "seam-publish"
 	// SeamDeliver is message Seq from Queue. It is recorded before the consumer takes the Action.
 	SeamDeliver Type = "seam-deliver"
-	// SeamDisconnect ends the connection of a consumer of Queue, which may have had messages that it never saw.
+	// SeamDisconnect closes the connection of a consumer of Queue, possibly with unrecorded deliveries in flight.
 	SeamDisconnect Type = "seam-disconnect"
 	// SeamPurge removes Count messages from Queue.
 	SeamPurge Type = "seam-purge"

@@ -18,7 +18,7 @@ const (
 // exit identifies a queue and a reason for which a message leaves it.
 type exit struct{ queue, reason string }
 
-// paths holds the routes and removals that the settings and the clients' requests allowed for one message.
+// paths holds every way in which one message could have moved or been removed, given the settings and client requests.
 type paths struct {
 	round       *round
 	events      []Event                  // the message's events
@@ -103,8 +103,8 @@ func (p *paths) followSettings(queue string, at time.Duration, v version) {
 	}
 }
 
-// leave follows a removal that one version of the settings allows. The next version may be in effect by the time the
-// removal is committed, and then decides whether the message is dead-lettered.
+// leave records the possible outcomes of a removal under one version of the settings. If the next version takes effect
+// before the removal commits, that version decides whether the message is dead-lettered.
 func (p *paths) leave(x exit, earliest time.Duration, allowedBy version) {
 	for _, v := range p.round.queues[x.queue].versions {
 		switch {
@@ -119,7 +119,8 @@ func (p *paths) leave(x exit, earliest time.Duration, allowedBy version) {
 	}
 }
 
-// followDeadLetter considers later settings too, because a dead letter is routed when it is sent, which can be much later.
+// followDeadLetter follows a dead letter to its possible targets. It also considers later settings, because a dead
+// letter is routed when it is sent, which can be long after its removal.
 func (p *paths) followDeadLetter(queue string, died time.Duration) {
 	for _, v := range p.round.queues[queue].versions {
 		switch {

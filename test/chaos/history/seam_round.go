@@ -28,7 +28,7 @@ type seamQueue struct {
 	versions []version
 }
 
-// version holds settings and the period in which the queue may have used them. Versions overlap.
+// version holds a queue's settings and the period in which they may have been in effect. These periods overlap.
 type version struct {
 	Settings
 	period
@@ -86,10 +86,10 @@ func (r *round) nextHealthy(t time.Duration) time.Duration {
 	return r.end
 }
 
-// replaced returns the time after which a queue must not use the settings of an event.
+// replaced returns the time by which a queue must have stopped using the settings from the given event.
 func (r *round) replaced(q *seamQueue, old Event) time.Duration {
 	end := r.end
-	var seen []Settings // a request that repeats earlier settings may be a no-op, which does not wait for the queue
+	var seen []Settings // re-applying earlier settings may be a no-op that returns without waiting for the queue
 	for _, e := range q.events[SeamConfigure] {
 		if e.Since < r.finished(old) || e.At == old.At {
 			continue

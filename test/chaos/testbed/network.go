@@ -19,7 +19,7 @@ func nodeName(id int) string { return fmt.Sprintf("n%d", id) }
 
 func nodeIP(id int) string { return fmt.Sprintf("10.77.0.%d", id) }
 
-// Host is where clients reach a node. No Block affects them.
+// Host returns the address at which clients reach a node. Firewall blocks never affect client traffic.
 func Host(id int) string { return nodeIP(id) }
 
 func createBridge() error {

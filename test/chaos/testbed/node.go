@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-// stopLimit is twice the time in which Warren promises to exit after SIGTERM.
+// stopLimit is twice Warren's guaranteed shutdown time after SIGTERM.
 const stopLimit = 40 * time.Second
 
 // Node is one Warren server. Its methods must be called from one goroutine.
@@ -32,7 +32,7 @@ type Node struct {
 	process            *process
 }
 
-// Exit describes a process that ended by itself, or that failed or panicked while it was stopped.
+// Exit describes a process that exited on its own, or that failed or panicked during a requested shutdown.
 type Exit struct {
 	Node     int
 	Panicked bool

@@ -82,11 +82,11 @@ func New(cfg Config) (*Testbed, error) {
 	if err := requireIsolation(); err != nil {
 		return nil, err
 	}
-	// Images in memory keep the latency of the host's disk out of the results.
+	// Keep the disk images in memory, so that the host's disk latency does not affect the results.
 	if err := unix.Mount("tmpfs", cfg.Scratch, "tmpfs", 0, "mode=0700"); err != nil {
 		return nil, fmt.Errorf("mount a tmpfs on %s: %w", cfg.Scratch, err)
 	}
-	// The copy keeps a rebuild from changing the program in the middle of a campaign.
+	// Run a copy of the binary, so that a rebuild cannot change it in the middle of a campaign.
 	binary := filepath.Join(cfg.Scratch, "warren")
 	if err := errors.Join(run("cp", cfg.Binary, binary), createBridge()); err != nil {
 		return nil, err
@@ -128,8 +128,8 @@ func requireIsolation() error {
 	return nil
 }
 
-// startThawer starts a process that thaws the disks when this one ends. Even SIGKILL cannot
-// end a node that waits for a frozen disk.
+// startThawer starts a helper process that thaws the disks when this process exits. A node that is
+// blocked on a frozen disk cannot be killed, even with SIGKILL.
 func (t *Testbed) startThawer() error {
 	cmd := exec.Command("sh", "-c", `read -r _; for d; do mountpoint -q "$d" && fsfreeze -u "$d"; done; exit 0`, "thawer")
 	for _, n := range t.Nodes {

@@ -17,14 +17,14 @@ const (
 	amqp10Window = 64
 	// amqp10MaxMessages limits the messages that a consumer reads before it drops its connection.
 	amqp10MaxMessages = 100
-	// amqp10RequeueEvery makes a consumer return one in this many first deliveries.
+	// amqp10RequeueEvery makes a consumer requeue one in this many first deliveries.
 	amqp10RequeueEvery = 10
 )
 
 // amqp10Flow is a durable queue with one AMQP 1.0 publisher and one AMQP 1.0 consumer.
 type amqp10Flow struct {
 	name                string // names both the queue and the publisher
-	relay               bool   // each message has its own address, which leads through an exchange
+	relay               bool   // each message carries its own target address, which names an exchange
 	requeue             bool   // the consumer settles some messages as released or modified
 	drain               bool   // the consumer drains the link after each grant of credit
 	publisher, consumer int    // node numbers; the queue is declared through the consumer's node
@@ -55,7 +55,7 @@ func (c *Clients) declareAMQP10(ctx context.Context) error {
 	return nil
 }
 
-// withAMQP10 calls use with a session on a new connection, and then drops the connection.
+// withAMQP10 calls the callback with a session on a new connection, and then drops the connection.
 func (c *Clients) withAMQP10(ctx context.Context, node int, use func(*amqp10.Session) error) error {
 	socket, err := c.dialSocket(ctx, node, amqpPort)
 	if err != nil {
@@ -91,7 +91,7 @@ func (c *Clients) withAMQP10(ctx context.Context, node int, use func(*amqp10.Ses
 	return use(session)
 }
 
-// publishAMQP10 stays with one node. It never repeats a message.
+// publishAMQP10 always publishes through the same node, and never resends a message.
 func (c *Clients) publishAMQP10(ctx context.Context, f amqp10Flow) {
 	seq := 0
 	for c.pace(ctx, retryDelay) {
@@ -102,7 +102,7 @@ func (c *Clients) publishAMQP10(ctx context.Context, f amqp10Flow) {
 	}
 }
 
-// sendAMQP10 publishes until the link fails or the campaign drains. Only the outcome accepted counts as a confirm.
+// sendAMQP10 publishes until the link fails or the final drain begins. Only the "accepted" outcome counts as a confirm.
 func (c *Clients) sendAMQP10(ctx context.Context, s *amqp10.Session, f amqp10Flow, seq *int) error {
 	target, properties := f.address(), (*amqp10.MessageProperties)(nil)
 	if f.relay {

@@ -94,7 +94,7 @@ func (c *Clients) recordCall(ctx context.Context, e history.Event, method, path,
 	return e.Outcome
 }
 
-// createVHost creates a virtual host and a user of the same name. The empty name needs no request.
+// createVHost creates a virtual host and a user of the same name. It does nothing if the name is empty.
 func (c *Clients) createVHost(ctx context.Context, vhost string) error {
 	if vhost == "" {
 		return nil

@@ -16,7 +16,7 @@ import (
 const (
 	// heartbeat is long enough for a connection to outlive the longest pause of its node.
 	heartbeat = time.Minute
-	// handshakeLimit bounds a connect, because the kernel of a paused node still accepts.
+	// handshakeLimit limits connection setup, because the kernel still accepts TCP connections for a paused node.
 	handshakeLimit = 3 * time.Second
 	// requestLimit is longer than the 5 s after which Warren fails a metadata write.
 	requestLimit = 8 * time.Second
@@ -61,8 +61,8 @@ func (c *Clients) dial(ctx context.Context, node int) (*session, error) {
 	return c.dialVHost(ctx, node, "")
 }
 
-// dialVHost is dial for a virtual host. It logs in as the user of the same name. The empty name
-// stands for "/" and guest.
+// dialVHost is like dial, but connects to the given virtual host as the user of the same name. An empty
+// name means virtual host "/" and user guest.
 func (c *Clients) dialVHost(ctx context.Context, node int, vhost string) (*session, error) {
 	socket, err := c.dialSocket(ctx, node, amqpPort)
 	if err != nil {
@@ -116,7 +116,7 @@ func (c *Clients) requestVHost(ctx context.Context, node int, vhost string, meth
 	return s.do(methods)
 }
 
-// reconnecting calls use with one session after another until ctx ends.
+// reconnecting repeatedly opens a session and passes it to the callback, until ctx ends.
 func (c *Clients) reconnecting(ctx context.Context, node int, use func(*session)) {
 	c.reconnectingVHost(ctx, node, "", use)
 }

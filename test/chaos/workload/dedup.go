@@ -17,7 +17,7 @@ const (
 	resendAfter = time.Second
 	// resendHistory is how many of its newest messages a publisher may send again.
 	resendHistory = 30
-	// The window outlasts every fault, and is short enough that IDs expire in a long campaign.
+	// The deduplication window is longer than any fault, but short enough that IDs expire in a long campaign.
 	dedupTTL  = 10 * time.Minute
 	dedupSize = 10_000
 )

@@ -22,7 +22,7 @@ const (
 	groupLifetime = 6 * time.Second // maximum lifetime of a subscription
 )
 
-// groups has consumers that come and go, and that requeue some messages, on a queue with message groups.
+// groups returns the message groups workload. Its consumers repeatedly join and leave, and requeue some messages.
 func (c *Clients) groups() feature {
 	rng := rand.New(rand.NewPCG(c.seed, 0))
 	f := feature{queues: []queue{{
@@ -50,8 +50,8 @@ func (c *Clients) groups() feature {
 	return f
 }
 
-// consumeGroups runs one subscription. It ends by canceling and finishing the messages that it
-// holds, or by leaving them to be requeued.
+// consumeGroups runs one subscription. At the end, it either cancels the subscription and finishes its
+// unacknowledged messages, or abandons them so that they are requeued.
 func (c *Clients) consumeGroups(ctx context.Context, s *session, node int, rng *rand.Rand) {
 	sub, err := c.subscribe(s, node, groupedQueue, groupedQueue, 1+3*rng.IntN(2), nil)
 	if err != nil {
@@ -72,7 +72,7 @@ func (c *Clients) consumeGroups(ctx context.Context, s *session, node int, rng *
 				return
 			}
 			work := 2 * c.Volume.perMessage()
-			if time.Since(d.Timestamp) < 2*time.Second { // the backlog of an outage is consumed quickly
+			if time.Since(d.Timestamp) < 2*time.Second { // skip the delay for old messages, to clear a backlog quickly
 				work = groupWork
 			}
 			if work > 0 && !sleep(ctx, time.Duration(rng.Int64N(int64(work)))) {

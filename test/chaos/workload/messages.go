@@ -30,7 +30,7 @@ const (
 	workPeriod = 4 * time.Second
 )
 
-// body names a message and carries a checksum of that name.
+// body returns a message body that holds the client name, the sequence number and their checksum.
 func body(client string, seq int) []byte {
 	name := fmt.Appendf(nil, "%s %d ", client, seq)
 	return fmt.Appendf(name, "%x", sha256.Sum256(name))
@@ -179,8 +179,8 @@ type recorded struct {
 	event history.Event
 }
 
-// recordOnArrival records deliveries while their consumer is busy, so that the history has the time of their
-// arrival and shows all that the consumer holds. drop ends the session and waits until the recording has ended.
+// recordOnArrival records each delivery on arrival, even while the consumer is busy, so that the history shows arrival
+// times and all unacknowledged messages. The returned drop function closes the session and waits for recording to end.
 func (s *subscription) recordOnArrival(on *session) (inbox <-chan recorded, drop func()) {
 	arrived := make(chan recorded, prefetch)
 	go func() {

@@ -15,8 +15,8 @@ import (
 
 const (
 	metadataPeriod = 400 * time.Millisecond
-	// objectLifetime is how long all clients use the same queue and exchange. Moving on to new
-	// names bounds the unknown outcomes per object, and with them the cost of the check.
+	// objectLifetime is how long all clients use the same queue and exchange. Switching to new names limits
+	// the number of unknown outcomes per object, which keeps the linearizability check fast.
 	objectLifetime = 30 * time.Second
 )
 
@@ -104,7 +104,7 @@ func exchangeOperation(ch *amqp.Channel, op history.Operation) error {
 	return ch.ExchangeDelete(op.Object, false, false)
 }
 
-// outcome looks at the reply text too, because 404 and 406 also report unavailable queues.
+// outcome classifies an AMQP error. It also checks the reply text, because 404 and 406 can mean an unavailable queue.
 func outcome(err error) history.Outcome {
 	switch e := brokerError(err); {
 	case err == nil:

@@ -26,8 +26,8 @@ type mqttRole struct {
 	name    string
 	version packet.Version
 	qos     uint8
-	home    int // the node that creates its session, which Warren prefers as the leader of its queue
-	// steady clients keep a connection for as long as it works. They reveal stalls that a reconnect would resolve.
+	home    int // the node that creates the session, and so the preferred leader of the session's queue
+	// steady means that the client never reconnects voluntarily. This exposes stalls that a reconnect would hide.
 	steady bool
 
 	topic  string

@@ -14,23 +14,23 @@ import (
 )
 
 const (
-	// mqttWindow limits a publisher's messages in flight. It has twice as many packet IDs, so it reuses them often.
+	// mqttWindow limits a publisher's messages in flight. Only 2*mqttWindow packet IDs are used, so IDs repeat often.
 	mqttWindow = 8
 	// A publisher sends up to maxBurst messages at once, after a pause of up to maxBurstPause.
 	maxBurst      = 6
 	maxBurstPause = 1400 * time.Millisecond
-	// Unless a client is steady, it keeps a connection for up to maxLifetime, and then drops it within maxLastSteps
-	// sends and receives. Counting steps makes it stop in the middle of exchanges.
+	// A non-steady client keeps a connection for up to maxLifetime, and then drops it within maxLastSteps sent or
+	// received packets. Counting packets makes the client disconnect in the middle of QoS handshakes.
 	maxLifetime  = 6 * time.Second
 	maxLastSteps = 12
 	pingPeriod   = time.Second
-	// silenceLimit is shorter than the long pauses, so a node that resumes finds packets of a replaced connection.
+	// silenceLimit is shorter than the long node pauses, so a resumed node reads stale packets from a replaced connection.
 	silenceLimit = 4 * time.Second
 )
 
 var errDropped = errors.New("dropped by the client")
 
-// mqttClient plays a role through one connection after another, each to a different node.
+// mqttClient runs an mqttRole over a series of connections, switching nodes on every reconnect.
 type mqttClient struct {
 	*Clients
 	mqttRole

@@ -15,7 +15,7 @@ const (
 	togglePeriod = time.Second
 )
 
-// pauses pauses two queues that have consumers.
+// pauses returns the workload that pauses two queues while they have consumers.
 func (c *Clients) pauses() feature {
 	return feature{
 		queues: []queue{

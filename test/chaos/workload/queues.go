@@ -27,7 +27,7 @@ type queue struct {
 	name  string
 	vhost string // empty for "/"
 	args  amqp.Table
-	home  int // the node that it is declared through, which Warren prefers as its leader
+	home  int // node that the queue is declared through; Warren prefers it as the leader
 
 	publisher int           // the publisher's node
 	period    time.Duration // between publishes; 0 means no publisher
@@ -35,8 +35,8 @@ type queue struct {
 	alsoIn    string        // another queue that its messages must reach
 	readers   []reader
 	customize func(seq int, m *message) // if set, changes each message before it is sent
-	// oneAtATime waits for each message to reach alsoIn. A publish makes the broker look for
-	// expired messages, so only an otherwise idle queue shows that timers have stopped.
+	// oneAtATime makes the publisher wait for each message to reach alsoIn. A publish makes the broker check for expired
+	// messages, so only an otherwise idle queue can reveal that the expiry timers have stopped.
 	oneAtATime bool
 }
 
@@ -49,11 +49,11 @@ type reader struct {
 	args   amqp.Table // basic.consume arguments
 	// breaks is the length of the consumers' periodic pauses, which let the queue fill up.
 	breaks time.Duration
-	// early consumers subscribe at once, although the queue is deferred.
+	// early makes the consumers subscribe immediately, even though the queue is deferred until the drain.
 	early bool
 }
 
-// on returns a queue's only reader, with one consumer on each of the nodes.
+// on returns a list with a single reader, which has one consumer on each of the given nodes.
 func on(rules history.Rules, nodes ...int) []reader { return []reader{{nodes: nodes, rules: rules}} }
 
 func (c *Clients) permanentQueues() (all []queue) {

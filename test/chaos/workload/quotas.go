@@ -13,8 +13,8 @@ const (
 	quotaMessages = 15 // number of messages that fit in a storage quota
 )
 
-// quotas has three tenants that try to exceed a quota. One publishes too fast through two nodes.
-// The others fill the storage quota of a virtual host and of a user, and stay blocked until the final drain.
+// quotas returns a workload in which three tenants try to exceed a quota. One publishes too fast through two nodes. The
+// others fill the storage quotas of a virtual host and of a user, and stay blocked until the final drain.
 func (c *Clients) quotas() feature {
 	rateNodes := []int{1, 2}
 	// For each node, the documented burst is 0.5 s of the rate. One more message can be admitted

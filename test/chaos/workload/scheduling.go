@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// defaultLateness adds an allowance for an overloaded machine to the 1 s that Warren promises.
+	// defaultLateness is the 1 s of lateness that Warren promises not to exceed, plus a margin for an overloaded machine.
 	defaultLateness = 5 * time.Second
 	// maxDelay is the longest time between a publish or a reschedule and the message's due time.
 	maxDelay        = 4 * time.Second
@@ -93,7 +93,7 @@ func (s *scheduler) run(ctx context.Context) {
 	}
 }
 
-// timeAfter returns a time on the history's clock, and in milliseconds since the Unix epoch.
+// timeAfter returns the time d from now, both on the history's clock and in milliseconds since the Unix epoch.
 func (c *Clients) timeAfter(d time.Duration) (time.Duration, int64) {
 	return c.rec.Now() + d, time.Now().Add(d).UnixMilli()
 }

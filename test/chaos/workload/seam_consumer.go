@@ -24,7 +24,7 @@ type seamConsumer struct {
 	*SeamRound
 	q        *seamQueue
 	rng      *rand.Rand
-	draining bool // it accepts every message
+	draining bool // if set, every message is accepted
 
 	// The current connection.
 	protocol  string
@@ -71,7 +71,7 @@ func (c *seamConsumer) recordEnd(cause error) {
 	c.record(e)
 }
 
-// connect consumes through one connection, and returns the reason for its end.
+// connect opens a connection, consumes from it, and returns the error that ended it.
 func (c *seamConsumer) connect(ctx context.Context) error {
 	c.node = c.anyNode(c.rng)
 	switch {
@@ -86,7 +86,7 @@ func (c *seamConsumer) connect(ctx context.Context) error {
 	return c.overAMQP(ctx)
 }
 
-// identify returns the number of the message with this body. It records a body that no client published.
+// identify returns the sequence number of the message with this body. An unknown body is recorded in the history.
 func (r *SeamRound) identify(q *seamQueue, payload []byte) (seq int, ok bool) {
 	_, err := fmt.Sscanf(string(payload), r.prefix+" %d", &seq)
 	if err != nil || !bytes.Equal(payload, body(r.prefix, seq)) {

@@ -15,10 +15,10 @@ type SeamQueue struct {
 	Kind       string // classic, quorum, stream or MQTT
 	Priorities bool
 	ByPolicy   bool   // its settings come from a policy instead of arguments
-	MirrorOf   string // the stream that a shovel copies to it, if any
+	MirrorOf   string // the stream that a shovel copies into this queue, if any
 }
 
-// DrawSeamQueues draws a topology of the seam workload. A queue dead-letters only to a queue before it.
+// DrawSeamQueues generates a random seam topology. A queue dead-letters only to a queue earlier in the list.
 func DrawSeamQueues(rng *rand.Rand) (queues []SeamQueue) {
 	t := drawTopology(rng, "", 3)
 	for _, q := range t.all {

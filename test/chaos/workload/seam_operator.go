@@ -18,7 +18,7 @@ const (
 	policies         = "/api/policies/%2F/"
 	shovelParameters = "/api/parameters/shovel/%2F/"
 	shovelControls   = "/api/shovels/vhost/%2F/"
-	// The names of a round's shovels. There is only one between the work queues, so two cannot form a loop.
+	// The names of a round's shovels. Only one shovel connects the work queues, so shovels cannot form a loop.
 	workShovel   = "shovel"
 	mirrorShovel = "stream-shovel"
 	// shovelRate limits the load when a shovel's target dead-letters back to its source.
@@ -27,8 +27,8 @@ const (
 
 type object = map[string]any
 
-// seamOperator changes the topology of a round, one request at a time. Requests may fail during a fault.
-// They are recorded with their outcome, so the operator just goes on.
+// seamOperator changes the topology of a round, one request at a time. Requests may fail during a fault. Each outcome is
+// recorded, so the operator can continue after a failure.
 type seamOperator struct {
 	*SeamRound
 	rng  *rand.Rand
@@ -77,7 +77,7 @@ func (r *SeamRound) putPolicy(ctx context.Context, node int, q *seamQueue, s his
 	return r.c.callJSON(ctx, node, http.MethodPut, policies+q.name, object{"pattern": "^" + q.name + "$", "apply-to": "queues", "definition": definition(s, "")}, nil)
 }
 
-// removePolicy treats 404 as an unknown outcome, because a node can answer it from outdated definitions.
+// removePolicy treats 404 as an unknown outcome, because a node with stale definitions can also return 404.
 func (o *seamOperator) removePolicy(ctx context.Context, q *seamQueue) error {
 	return o.request(&history.Event{Type: history.SeamConfigure, Queue: q.name, Node: o.node, Settings: new(q.defaults())}, func() error {
 		return o.c.callJSON(ctx, o.node, http.MethodDelete, policies+q.name, nil, nil)
@@ -124,7 +124,7 @@ func (o *seamOperator) putShovel(ctx context.Context, name, source, target strin
 	})
 }
 
-// startMirror starts the shovel from the stream. It reads from the stream's end, so it must run before any publish.
+// startMirror starts the stream's shovel. The shovel begins at the stream's end, so it must start before any publish.
 func (o *seamOperator) startMirror(ctx context.Context) error {
 	if o.mirror == nil {
 		return nil

@@ -18,7 +18,7 @@ import (
 const (
 	// seamLimit is how long a healthy cluster may take for a step of setting up or draining a round.
 	seamLimit = 90 * time.Second
-	// auditPeriod separates the readings of the ledgers during a drain.
+	// auditPeriod is the interval between ledger readings during a drain.
 	auditPeriod = time.Second
 )
 
@@ -32,8 +32,8 @@ type SeamRound struct {
 	prefix string       // prefix of all object names in the round
 	seq    atomic.Int64 // the number of the last message
 
-	// streamed holds the numbers of the stream's confirmed messages, and delivered those of all deliveries.
-	// A stream keeps its messages, so its ledger cannot show that it has been read to the end.
+	// streamed holds the sequence numbers of the stream's confirmed messages; delivered holds those of all deliveries. A
+	// stream keeps consumed messages, so its ledger cannot show whether the stream has been read to the end.
 	streamed, delivered sync.Map
 
 	stop    context.CancelFunc

@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	// quorumDeliveryLimit is the default of a quorum queue.
+	// quorumDeliveryLimit is the default delivery limit of a quorum queue.
 	quorumDeliveryLimit = 20
 	groupHeader         = "group"
 	// longTTL outlasts every round, so only a wrong clock can make it expire.
 	longTTL = time.Hour
 )
 
-// seamQueue is a queue of one round. It does not change after it is drawn.
+// seamQueue is a randomly generated queue of one round. It is immutable once generated.
 type seamQueue struct {
 	name       string
 	key        string // its routing key on the topic exchange; also the topic and client ID of an MQTT session
@@ -29,17 +29,17 @@ type seamQueue struct {
 	byPolicy   bool // its settings come from a policy, so they can change
 	consumed   bool // it has a consumer before the drain
 	initial    history.Settings
-	// downstream are the queues that it may dead-letter or forward to. They never lead back to it.
+	// downstream lists the queues that this queue may dead-letter or forward to. There are no cycles.
 	downstream []*seamQueue
 }
 
 // seamTopology holds the queues of one round.
 type seamTopology struct {
 	all []*seamQueue
-	// work queues combine random features. The operator changes them and moves messages between them.
+	// work lists the queues with random features. The operator reconfigures them and moves messages between them.
 	work      []*seamQueue
 	deletable *seamQueue // the one work queue that the operator may delete, if any
-	// backlogs have a length limit until their home node fails.
+	// backlogs lists the queues that have a length limit until their home node fails.
 	backlogs []*seamQueue
 	stream   *seamQueue
 	mirror   *seamQueue // if set, the stream is read only by a shovel to this queue

@@ -12,12 +12,12 @@ import (
 
 const (
 	browsedQueue = "browsed"
-	browseCount  = 20 // messages that one browser reads, at most
+	browseCount  = 20 // maximum number of messages that one browser reads
 	browseTime   = 3 * time.Second
 )
 
-// selectors divides a queue and a stream among consumers with filters, and browses a backlog.
-// Each filter is a queue of its own in the history, so a message that does not match is unexpected.
+// selectors divides a queue and a stream among consumers with filters, and browses a backlog. The history models each filter
+// as a separate queue, so a delivery that does not match the filter is reported as unexpected.
 func (c *Clients) selectors() feature {
 	colors := []string{"red", "green", "blue"}
 	paint := func(name string) func(int, *message) {

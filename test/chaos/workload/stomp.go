@@ -86,7 +86,7 @@ func (c *Clients) subscribeSTOMP(ctx context.Context, f stompFlow, node int) (*s
 	return conn, nil
 }
 
-// publishSTOMP stays with one node. It never repeats a message.
+// publishSTOMP always publishes through the same node, and never resends a message.
 func (c *Clients) publishSTOMP(ctx context.Context, f stompFlow) {
 	seq := 0
 	for c.pace(ctx, retryDelay) {

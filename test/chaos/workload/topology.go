@@ -16,12 +16,12 @@ const (
 	topologySlots = 8
 )
 
-// slot is a queue name that is used again after a clean deletion. A request with an unknown
-// outcome may still take effect later, so it moves the slot to a new name.
+// slot identifies a queue name that is reused after a clean deletion. After a request with an unknown outcome, the slot gets
+// a new name, because the request may still take effect later.
 type slot struct{ number, generation int }
 
-// changeTopology creates queues and bindings through the other nodes, and then publishes to
-// them through this node on a connection that was opened before.
+// changeTopology creates queues and bindings through the other nodes, and then publishes to them through this node, on a
+// connection that predates them.
 func (c *Clients) changeTopology(ctx context.Context, node int) {
 	p := &publisher{Clients: c, name: fmt.Sprintf("topology-%d", node), node: node}
 	defer p.waiters.Wait()
@@ -106,8 +106,8 @@ func (c *Clients) receiveThrough(ctx context.Context, node int, queue string, se
 	return false
 }
 
-// deleteQueue tries all nodes in turn until the queue is deleted, and reports whether the
-// first attempt succeeded. That attempt begins by calling first, which may be nil.
+// deleteQueue tries all nodes in turn until the queue is deleted, and reports whether the initial attempt succeeded. If the
+// callback first is not nil, it runs at the start of that attempt.
 func (c *Clients) deleteQueue(ctx context.Context, node int, name string, first func(*amqp.Channel) error) bool {
 	for attempt := 0; ; attempt++ {
 		err := c.request(ctx, c.after(node, attempt), func(ch *amqp.Channel) error {

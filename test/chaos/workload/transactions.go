@@ -21,8 +21,8 @@ const (
 	txPrefetch = 3
 )
 
-// transactions moves each message from an input queue to two output queues. The three queues have
-// different leaders. One output queue is short, and refuses messages while its consumer takes a break.
+// transactions moves each message from an input queue to two output queues. The three queues have different leaders. One
+// output queue has a low length limit, and rejects messages while its consumer is paused.
 func (c *Clients) transactions() feature {
 	outputs := []string{txOutput, txLimited}
 	f := feature{queues: []queue{

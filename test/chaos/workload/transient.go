@@ -15,9 +15,8 @@ const (
 	transientPeriod   = 300 * time.Millisecond
 )
 
-// useTransientQueues alternates between exclusive and non-durable queues on one node, and
-// publishes to them through the other nodes. Such a queue may be lost with its node, but its
-// consumer must then be told.
+// useTransientQueues alternates between exclusive and non-durable queues on one node, and publishes to them through the other
+// nodes. Such a queue may be lost when its node fails, but the queue's consumer must then be notified.
 func (c *Clients) useTransientQueues(ctx context.Context, node int) {
 	var publishers [2]*publisher
 	for i := range publishers {
@@ -52,7 +51,7 @@ func (c *Clients) transientRound(ctx context.Context, s *session, node int, p *p
 	}
 	c.rec.Record(history.Event{Type: history.Declare, Queue: name, Rules: &history.Rules{Ordered: true}})
 
-	// The consumer runs beside the publisher, so that it records deliveries without delay.
+	// The consumer runs concurrently with the publisher, so that deliveries are recorded without delay.
 	received, ended := make(chan int, transientMessages), make(chan struct{})
 	using, finish := context.WithCancel(ctx)
 	defer func() { finish(); s.close(); <-ended }()

@@ -1,7 +1,6 @@
 // Package workload runs the AMQP 0-9-1, AMQP 1.0, STOMP and MQTT clients of a chaos campaign and records what they observe.
-// It judges nothing. Each long-lived AMQP client stays with one node and waits out its faults, so
-// that connections opened before a fault are still in use after it. MQTT clients, and STOMP
-// and AMQP 1.0 consumers, move between the nodes.
+// It does not check the results. Each long-lived AMQP client stays with one node even during faults, so that connections
+// opened before a fault are still in use after it. MQTT clients, and STOMP and AMQP 1.0 consumers, move between the nodes.
 package workload
 
 import (
@@ -72,7 +71,7 @@ func New(rec *history.Recorder, hosts, workloads []string, seed uint64) *Clients
 
 func (c *Clients) uses(workload string) bool { return slices.Contains(c.workloads, workload) }
 
-// after returns the node that is a number of steps after another one, wrapping around.
+// after returns the node number node+steps, wrapping around.
 func (c *Clients) after(node, steps int) int { return (node-1+steps)%len(c.hosts) + 1 }
 
 // Declare creates the queues and sessions that exist for the whole campaign.

@@ -88,7 +88,7 @@ func recovers(c *client) {
 	c.drop(ch, l.queue)
 }
 
-// live publishes sequentially and consumes until it is done or the connection is lost.
+// live publishes one message at a time and consumes, until the test is complete or the connection is lost.
 func (l *recoveryState) live(conn *amqp.Connection) error {
 	ch, err := conn.Channel()
 	if err != nil {

@@ -127,7 +127,7 @@ func confirms(c *client) {
 func returns(c *client) {
 	ch := c.on(0)
 	c.must(ch.Confirm(false))
-	back := ch.NotifyReturn(make(chan amqp.Return)) // unbuffered: the ack cannot overtake it
+	back := ch.NotifyReturn(make(chan amqp.Return)) // unbuffered, so the ack cannot overtake the return
 	acks := ch.NotifyPublish(make(chan amqp.Confirmation))
 	key := c.unique("nowhere")
 	c.must(ch.Publish("amq.topic", key, true, false, amqp.Publishing{MessageId: "7", Body: []byte("lost")}))

@@ -17,7 +17,7 @@ import (
 // waitLimit is the timeout for each wait in a test case.
 const waitLimit = 10 * time.Second
 
-// kase is a named case.
+// kase is a named test case.
 type kase struct {
 	name string
 	run  func(*client)
@@ -150,7 +150,7 @@ func (c *client) send(ch *amqp.Channel, exchange, key string, messages ...amqp.P
 	}
 }
 
-// texts makes persistent messages.
+// texts returns a persistent message for each body.
 func texts(bodies ...string) (messages []amqp.Publishing) {
 	for _, b := range bodies {
 		messages = append(messages, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: []byte(b)})

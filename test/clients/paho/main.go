@@ -29,7 +29,7 @@ type options struct {
 	url, id    string
 	tls        *tls.Config
 	persistent bool
-	will       string // topic
+	will       string // topic of the will message
 	inbox      chan message
 }
 

@@ -24,7 +24,7 @@ import (
 // own lists node-specific fields, whose values are ignored anywhere in a response.
 var own = []string{"password_hash", "mem_used", "rabbitmq_version", "cluster_name", "peer_port"}
 
-// differs maps each command whose response differs from RabbitMQ's to the reason.
+// differs explains, by command, why Warren's response differs from RabbitMQ's.
 var differs = map[string]string{
 	"-V / list bindings source destination routing_key properties_key": "the key of arguments is a hash, of which each has its own",
 	"list queues name arguments":                                       "RabbitMQ 4 adds a queue's type to its arguments",

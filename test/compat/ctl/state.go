@@ -62,7 +62,7 @@ func declare(ctx context.Context, conn *amqp.Connection) error {
 		return err
 	}
 	select {
-	case <-deliveries: // it stays unacknowledged
+	case <-deliveries: // the delivery stays unacknowledged
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

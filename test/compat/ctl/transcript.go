@@ -26,7 +26,7 @@ type Step struct {
 	Why      string // why the output differs from RabbitMQ's
 }
 
-// Args are the program and its arguments.
+// Args returns the program name and its arguments.
 func (s *Step) Args() []string {
 	args := strings.Fields(strings.TrimPrefix(s.Line, "keys "))
 	for i := range args {

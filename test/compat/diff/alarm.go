@@ -19,8 +19,8 @@ const (
 	Disk   Short = "disk"
 )
 
-// told is the time allowed for an alarm to reach all Warren nodes. Nodes do not expose their view of remote alarms, so
-// it cannot be polled.
+// told is the time allowed for an alarm to reach all Warren nodes. The test cannot poll instead, because nodes do not expose
+// their view of remote alarms.
 const told = 1200 * time.Millisecond
 
 // bounds returns the rabbitmqctl command and the arguments that raise and clear the alarm. Warren accepts the same
@@ -32,8 +32,8 @@ func (w Short) bounds() (command, on, off string) {
 	return "set_disk_free_limit", "1000000000000000", "50000000"
 }
 
-// Alarm raises a resource alarm on the given nodes, or on all nodes if none is given. RabbitMQ has one node. The
-// returned function clears the alarm, as does the end of the run. The scenario must set Alone.
+// Alarm raises a resource alarm on the given nodes, or on all nodes if none is given. RabbitMQ has one node. The alarm is
+// cleared when the returned function is called or the run ends. The scenario must set Alone.
 func (s *S) Alarm(what Short, nodes ...int) (end func()) {
 	_, on, off := what.bounds()
 	s.limit(what, on, nodes)

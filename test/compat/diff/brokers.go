@@ -161,7 +161,7 @@ func runWarren(ctx context.Context, certs Certificates, args []string) (*Broker,
 	return b, w, nil
 }
 
-// Save describes a running RabbitMQ in a file for other processes.
+// Save writes the connection details of a running RabbitMQ to a file, so that other processes can use the broker.
 func (b *Broker) Save(file string) error {
 	text, err := json.MarshalIndent(b, "", "\t")
 	if err != nil {

@@ -20,7 +20,7 @@ type Channel struct {
 
 func (ch *Channel) s() *S { return ch.conn.s }
 
-// Conn is the channel's connection.
+// Conn returns the channel's connection.
 func (ch *Channel) Conn() *Conn { return ch.conn }
 
 func (ch *Channel) name() string { return fmt.Sprintf("%s.%d", ch.conn.name, ch.number) }
@@ -232,7 +232,7 @@ func (ch *Channel) confirm(fresh map[uint64]string, tag uint64, multiple bool, a
 	}
 }
 
-// Queue declares a queue of the run's kind and returns its name.
+// Queue declares a queue of the Kind that this run tests, and returns its name.
 func (ch *Channel) Queue(what string, args T) string {
 	name := ch.s().Name(what)
 	ch.Declare(wire.QueueDeclare{Queue: name, Arguments: args})
@@ -255,7 +255,7 @@ func (ch *Channel) Declare(m wire.QueueDeclare) Item {
 		m.Exclusive = true
 	}
 	if s := ch.s(); s.away && !m.Exclusive && ch.conn.opts.vhost == "/" {
-		s.Silently(func() { s.sideChannel().Do(&m) }) // a refusal recurs in the recorded declaration
+		s.Silently(func() { s.sideChannel().Do(&m) }) // any error is repeated by the recorded declaration
 	}
 	ch.write(wire.AppendMethodFrame(nil, ch.number, &m))
 	return ch.Answer()
@@ -273,7 +273,7 @@ func (ch *Channel) Bind(queue, exchange, key string, args T) Item {
 	return ch.Do(&wire.QueueBind{Queue: queue, Exchange: exchange, RoutingKey: key, Arguments: args})
 }
 
-// Consume subscribes with acknowledgements.
+// Consume subscribes with manual acknowledgement.
 func (ch *Channel) Consume(queue, tag string, args T) Item {
 	return ch.Do(&wire.BasicConsume{Queue: queue, ConsumerTag: tag, Arguments: args})
 }
@@ -307,7 +307,7 @@ func (ch *Channel) Reject(tag uint64, requeue bool) {
 // Qos sets the prefetch count for new consumers.
 func (ch *Channel) Qos(prefetch uint16) Item { return ch.Do(&wire.BasicQos{PrefetchCount: prefetch}) }
 
-// Close closes the channel and records the answer.
+// Close closes the channel and records the response.
 func (ch *Channel) Close() Item {
 	return ch.Do(&wire.ChannelClose{ReplyCode: wire.ReplySuccess, ReplyText: "bye"})
 }

@@ -2,16 +2,16 @@ package diff
 
 import "strings"
 
-// edit is one line of a comparison: ' ' in both, '-' only in the reference,
-// '+' only in Warren's.
+// edit is one line of a transcript diff. It is marked ' ' if both transcripts have it, '-' if only the reference has it, and
+// '+' if only Warren's has it.
 type edit struct {
 	op   byte
 	line string
 }
 
-// compare finds the fewest lines by which two transcripts differ.
+// compare returns a minimal line diff of two transcripts.
 func compare(reference, warren []string) []edit {
-	// common[i][j] is the length of the longest common part of reference[i:] and warren[j:].
+	// common[i][j] is the length of the longest common subsequence of reference[i:] and warren[j:].
 	common := make([][]int, len(reference)+1)
 	for i := range common {
 		common[i] = make([]int, len(warren)+1)

@@ -137,7 +137,7 @@ func (c *Conn) take(channel uint16, limit time.Duration, wanted func(Item) bool)
 	}
 }
 
-// without removes item i, which is usually the first of many.
+// without returns items with element i removed. Usually i is 0 and the slice is long.
 func without(items []Item, i int) []Item {
 	if i == 0 {
 		return items[1:]
@@ -167,7 +167,7 @@ func (c *Conn) finish() Item {
 			return told
 		}
 		if _, closed := it.Method.(*wire.ConnectionClose); closed && c.opts.manualClose {
-			return told // the scenario goes on with Next
+			return told // the scenario reads the remaining items with Next
 		}
 	}
 }
@@ -218,7 +218,7 @@ func (c *Conn) Bytes(what string, b []byte) {
 	c.write(b)
 }
 
-// Frame sends any frame.
+// Frame sends an arbitrary frame.
 func (c *Conn) Frame(frameType uint8, channel uint16, payload []byte) {
 	c.s.Record("%s > frame type=%d channel=%d %s", c.name, frameType, channel, bodyText(payload))
 	c.write(wire.AppendFrame(nil, frameType, channel, payload))
@@ -230,7 +230,7 @@ func (c *Conn) Send(m wire.Method) {
 	c.write(wire.AppendMethodFrame(nil, 0, m))
 }
 
-// Do sends a method on channel 0 and records its answer.
+// Do sends a method on channel 0 and records the response.
 func (c *Conn) Do(m wire.Method) Item {
 	c.Send(m)
 	return c.answer(m.Name(), func(it Item) bool { return it.answer() })
@@ -254,7 +254,7 @@ func (c *Conn) Next() Item {
 	return it
 }
 
-// Heartbeat records that a heartbeat comes within the limit.
+// Heartbeat waits up to limit for a heartbeat frame and records the result.
 func (c *Conn) Heartbeat(limit time.Duration) {
 	if c.over {
 		c.s.stop("%s is closed", c.name)

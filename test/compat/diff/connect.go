@@ -67,8 +67,8 @@ func Tune(channelMax uint16, frameMax uint32, heartbeat uint16) Option {
 // Node selects the node to connect to, counting from 1. RabbitMQ has only one.
 func Node(n int) Option { return func(l *login) { l.node = n } }
 
-// ManualClose leaves it to the scenario to answer connection.close and
-// channel.close.
+// ManualClose disables automatic close-ok replies. The scenario must then respond to connection.close and channel.close
+// itself.
 func ManualClose() Option { return func(l *login) { l.manualClose = true } }
 
 // ShowFrames records the number of frames in each message body.
@@ -169,5 +169,5 @@ func (l login) startOk() *wire.ConnectionStartOk {
 	return &wire.ConnectionStartOk{ClientProperties: l.properties, Mechanism: l.mechanism, Response: l.response, Locale: "en_US"}
 }
 
-// StartOk is the start-ok that Connect would send with these options.
+// StartOk returns the connection.start-ok that Connect would send with these options.
 func StartOk(options ...Option) *wire.ConnectionStartOk { return newLogin(options).startOk() }

@@ -74,7 +74,7 @@ func (s *S) requestOf(node int, method, path string, body any) (int, []byte) {
 	return status, answer
 }
 
-// prepare makes a request that has to succeed, and undoes it after the run.
+// prepare sends a setup request that must succeed, and deletes the created object after the run.
 func (s *S) prepare(path string, body any) {
 	status, answer := s.request(http.MethodPut, path, body)
 	if status >= 300 {

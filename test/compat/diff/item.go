@@ -41,7 +41,7 @@ func (it Item) Tag() uint64 {
 	return 0
 }
 
-// Queue is the name in a declare-ok.
+// Queue returns the queue name from a queue.declare-ok.
 func (it Item) Queue() string {
 	if m, ok := it.Method.(*wire.QueueDeclareOk); ok {
 		return m.Queue
@@ -49,7 +49,7 @@ func (it Item) Queue() string {
 	return ""
 }
 
-// ConsumerTag is the tag in a consume-ok or a delivery.
+// ConsumerTag returns the consumer tag of a consume-ok or a delivery.
 func (it Item) ConsumerTag() string {
 	switch m := it.Method.(type) {
 	case *wire.BasicConsumeOk:

@@ -69,7 +69,7 @@ func fieldText(name string, v reflect.Value) string {
 	}
 }
 
-// kebab writes DeliveryTag as delivery-tag.
+// kebab converts a name to kebab case, for example DeliveryTag to delivery-tag.
 func kebab(name string) string {
 	var b strings.Builder
 	for i, r := range name {

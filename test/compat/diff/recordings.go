@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 )
 
-// RecordCommand is the remedy for a missing or outdated recording.
+// RecordCommand is the command that regenerates missing or outdated recordings.
 const RecordCommand = "make compat-record"
 
 const (
@@ -25,7 +25,7 @@ type Recordings struct {
 	transcripts map[string][]string // by recordingKey
 }
 
-// recordingKey names the transcript of a scenario with the kind of queue that RabbitMQ uses.
+// recordingKey returns a transcript's key: the scenario name and the queue kind used on RabbitMQ.
 func recordingKey(sc *Scenario, k Kind) string { return fmt.Sprintf("%s [%s]", sc.Name, k) }
 
 // ParseRecordings reads the format that Text writes.

@@ -60,7 +60,7 @@ func (r *Runner) Try(ctx context.Context, sc *Scenario) []string {
 	return wrong
 }
 
-// Record runs a scenario on RabbitMQ alone and stores its transcripts in Recordings.
+// Record runs a scenario only on RabbitMQ and stores the transcripts in Recordings.
 func (r *Runner) Record(ctx context.Context, sc *Scenario) {
 	for _, k := range sc.referenceKinds() {
 		r.record(ctx, sc, k)
@@ -75,7 +75,7 @@ func (r *Runner) record(ctx context.Context, sc *Scenario, k Kind) []string {
 	return lines
 }
 
-// Show returns the transcripts when only one of the brokers is running.
+// Show returns a scenario's transcripts without comparing them. Use it when only one broker is running.
 func (r *Runner) Show(ctx context.Context, sc *Scenario) string {
 	b := r.RabbitMQ
 	if b == nil {

@@ -54,7 +54,7 @@ func (s *S) stop(format string, args ...any) {
 	panic(stopped{})
 }
 
-// Record adds a line to the transcript, with generated names made symbolic.
+// Record adds a line to the transcript, replacing generated names with placeholders.
 func (s *S) Record(format string, args ...any) {
 	line := format
 	if len(args) > 0 {
@@ -71,7 +71,7 @@ func (s *S) Name(what string) string {
 	return name
 }
 
-// Kind is the kind of queue of this run.
+// Kind returns the queue kind that this run tests.
 func (s *S) Kind() Kind { return s.kind }
 
 // OnWarren reports whether the broker is Warren. Use it only for setup, never to change the observations.
@@ -130,15 +130,14 @@ func (s *S) Silently(do func()) []string {
 	return told
 }
 
-// Put publishes bodies to a queue through a connection of its own and waits
-// for their confirms.
+// Put publishes bodies to a queue on a separate connection and waits for the confirms.
 func (s *S) Put(queue string, bodies ...string) {
 	for _, b := range bodies {
 		s.PutWith("", queue, P{}, b)
 	}
 }
 
-// PutWith publishes one message as Put does, through any exchange.
+// PutWith is like Put, but publishes one message with the given exchange, routing key and properties.
 func (s *S) PutWith(exchange, key string, p P, body string) {
 	line := fmt.Sprintf("put exchange=%s key=%s%s %s", text(exchange), text(key), properties(p), bodyText([]byte(body)))
 	s.Silently(func() {
@@ -224,8 +223,8 @@ func (s *S) hangUp() {
 	}
 }
 
-// deleteNames deletes any queue or exchange named with Name. This may fail for exclusive queues, which the broker is
-// already deleting.
+// deleteNames deletes the queues and exchanges whose names came from S.Name. This may fail for exclusive queues, which the
+// broker is already deleting.
 func (s *S) deleteNames() {
 	ch := s.aside()
 	for _, n := range s.names {
@@ -287,7 +286,7 @@ func (s *S) symbolic(line string) string {
 	return line
 }
 
-// symbol numbers generated names by their first appearance.
+// symbol returns the placeholder for a generated name. Placeholders are numbered in order of first appearance.
 func (s *S) symbol(prefix, tail string) string {
 	if len(tail) < 16 { // a client-chosen name with the same prefix
 		return prefix + tail

@@ -26,7 +26,7 @@ func Everywhere() []Kind { return []Kind{Classic, Quorum, Transient} }
 // away reports whether the test places the queue's leader on a different node from the declaring client.
 func (k Kind) away() bool { return k == Quorum || k == RealQuorum || k == Transient }
 
-// reference is the kind that RabbitMQ runs with.
+// reference returns the queue kind to use on RabbitMQ for comparison with k.
 func (k Kind) reference() Kind {
 	if k == RealQuorum {
 		return RealQuorum
@@ -45,8 +45,8 @@ type Scenario struct {
 	// Kinds lists the queue kinds to run with on Warren. The default is Classic.
 	Kinds []Kind
 
-	// Delta lists the expected differences, as a failure prints them: "- " marks RabbitMQ 3.10's lines and "+ " marks
-	// Warren's.
+	// Delta lists the expected differences in the format of the test's failure output: "- " marks RabbitMQ 3.10's lines and
+	// "+ " marks Warren's.
 	Delta string
 	// Want is Warren's complete transcript, for features that RabbitMQ 3.10 lacks. If it is set, the scenario does not
 	// run on RabbitMQ.

@@ -106,8 +106,7 @@ func outside() (string, error) {
 	return net.JoinHostPort(host, port), nil
 }
 
-// Certificates is a folder of PEM files: ca, server, client, stranger, and their
-// keys.
+// Certificates is a directory that holds the PEM certificates "ca", "server", "client" and "stranger", and their keys.
 type Certificates string
 
 func (c Certificates) file(name string) string { return filepath.Join(string(c), name+".pem") }

@@ -71,7 +71,7 @@ const (
 type coverage struct {
 	scenarios   int
 	directories []string // directories of the tests that are not scenarios
-	sources     []int    // numbers in the list of sources
+	sources     []int    // positions in the list of cited sources
 }
 
 // coverages returns the coverage of each row by its ID, and the sources that scenarios cite.

@@ -6,17 +6,17 @@ import (
 	"testing"
 )
 
-// difference is a deliberate difference: a text in the reference's transcript and Warren's replacement for it. It
-// applies to the protocol versions that start with version. Clause numbers are those of MQTT 5.0.
+// difference is a deliberate deviation: a text in the reference broker's transcript, and the text expected from Warren. It
+// applies to MQTT versions that have the version field as a prefix. Clause numbers refer to MQTT 5.0.
 type difference struct{ version, reason, reference, warren string }
 
-// explained returns a difference in which Warren tells an MQTT 5.0 client why it closes the connection.
+// explained returns a difference in which Warren sends an MQTT 5.0 client a reason code before disconnecting it.
 func explained(peer, code string) difference {
 	closed := peer + " is closed\n"
 	return difference{"5.0", "DISCONNECT gives the reason (4.13)", closed, fmt.Sprintf("%s < DISCONNECT %s\n%s", peer, code, closed)}
 }
 
-// refused is like explained, for a refused CONNECT.
+// refused is like the function explained, but for a rejected CONNECT.
 func refused(code string) difference {
 	return difference{"5.0", "CONNACK gives the reason (4.13)", "a is closed\n", "a < CONNACK " + code + "\na is closed\n"}
 }

@@ -177,7 +177,7 @@ func (p *peer) acknowledgement(t packet.Type, id uint16, reason packet.Reason) [
 	return (&packet.Ack{Type: t, ID: id, Reason: reason}).Append(nil, p.Version)
 }
 
-// write ignores errors: the server may close the connection at any point, which the next read records.
+// write ignores errors, because the server may close the connection at any point. The next read records the close.
 func (p *peer) write(data []byte) {
 	if p.SetDeadline(time.Now().Add(transcript.Timeout)) == nil {
 		_, _ = p.Write(data)

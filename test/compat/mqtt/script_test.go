@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/test/compat/transcript"
 )
 
-// script is one run of a scenario in one protocol version. In its texts, ~ stands for a prefix that is unique to the run.
+// script is one run of a scenario with one MQTT version. In steps and transcripts, ~ stands for the run's unique prefix.
 type script struct {
 	*transcript.Script
 	version  string
@@ -92,7 +92,7 @@ var (
 	longRun    = regexp.MustCompile(`x{20,}`)
 )
 
-// decode turns a word into bytes: ~ is the prefix, %XX a byte, {N} is N times x, and - alone is empty.
+// decode expands a word: "~" is the run's prefix, "%XX" a hex byte, "{N}" N copies of "x", and a lone "-" is empty.
 func (s *script) decode(word string) string {
 	if word == "-" {
 		return ""

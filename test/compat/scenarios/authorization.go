@@ -19,7 +19,7 @@ type right struct{ access, on string }
 
 func (r right) String() string { return r.access + " " + r.on }
 
-// operation is a client action and the permissions that it needs. They are listed in the order that RabbitMQ checks
+// operation is a client action and its required permissions. The permissions are listed in the order that RabbitMQ checks
 // them, because the error names the first missing one.
 type operation struct {
 	rows, what string
@@ -241,8 +241,8 @@ func (op *operation) upgrade(line string) string {
 	})
 }
 
-// upgraded rewrites a RabbitMQ 3.10 response to its 4.x form. 4.x names the missing permission, and refuses a passive
-// declare from a user without any.
+// upgraded rewrites a RabbitMQ 3.10 response to its 4.x form. RabbitMQ 4.x names the missing permission, and rejects a
+// passive declare from a user who has no permission on the resource.
 func (op *operation) upgraded(answer string, has func(right) bool) string {
 	i := slices.IndexFunc(op.needs, func(r right) bool { return !has(r) })
 	if i < 0 {

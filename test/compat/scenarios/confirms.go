@@ -164,7 +164,7 @@ func confirmedOtherwise() []Scenario {
 	}
 }
 
-// channelModes covers compatibility row I5: confirms and transactions exclude each other.
+// channelModes covers compatibility row I5: confirms and transactions are mutually exclusive.
 func channelModes() []Scenario {
 	return []Scenario{
 		{Name: "I5/confirm on a channel with transactions", Run: func(s *S) {

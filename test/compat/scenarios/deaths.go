@@ -41,7 +41,7 @@ func upgradeDeaths(line string) string {
 	return before + " headers={" + strings.Join(headers, ", ") + rest[end:]
 }
 
-// inOrder puts the fields of an entry of x-death in 4.x's order.
+// inOrder sorts the fields of an x-death entry into the order that RabbitMQ 4.x uses.
 func inOrder(entry []string) (sorted []string) {
 	for _, name := range []string{"original-expiration", "count", "reason", "queue", "time", "exchange", "routing-keys"} {
 		for _, f := range entry {
@@ -76,7 +76,7 @@ func fields(s string) (list []string) {
 	return list
 }
 
-// closing returns the position of the bracket that closes one opened before s.
+// closing returns the index in s of the matching closing bracket. s starts after the opening bracket.
 func closing(s string, bracket byte) int {
 	depth, quoted := 0, false
 	for i := range len(s) {

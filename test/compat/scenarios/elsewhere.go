@@ -1,7 +1,7 @@
 package scenarios
 
-// Elsewhere lists, by row, the tests outside this package, as "directory test" or "test/proof name". They stop,
-// partition or inspect a broker. A Must row in a Compared section also needs a scenario.
+// Elsewhere maps rows to tests outside this package, written as "<directory> <test>" or "test/proof <name>". These tests
+// stop, partition or inspect a broker. A required row also needs a scenario if Section.Compared is set.
 func Elsewhere() map[string][]string {
 	return map[string][]string{
 		"A4":  {"broker/protocol/amqp091 TestA4PanicClosesOnlyOneConnection"},

@@ -432,7 +432,7 @@ c1.1 < channel.close 406 "PRECONDITION_FAILED - unknown exchange type 'x-nobody-
 	}
 }
 
-// delayed makes a delayed direct exchange with a queue that is bound to it by the key k.
+// delayed declares a delayed direct exchange and binds a queue to it with the routing key "k".
 func delayed(s *S) (ch *Channel, x, q string) {
 	s.Silently(func() {
 		ch = s.Connect().Channel()

@@ -18,7 +18,7 @@ func exchanges() []Scenario {
 	)
 }
 
-// declaredExchanges covers compatibility rows D1 and D2: declares and their types.
+// declaredExchanges covers compatibility rows D1 and D2: exchange.declare and exchange types.
 func declaredExchanges() []Scenario {
 	return []Scenario{
 		{Name: "D1/a declare that equals the first", Run: func(s *S) {

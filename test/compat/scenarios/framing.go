@@ -101,7 +101,7 @@ func hardErrors() []Scenario {
 	}
 }
 
-// errorTexts covers compatibility rows A3 and A4: texts, and errors on channel 0.
+// errorTexts covers compatibility rows A3 and A4: error texts, and errors on channel 0.
 func errorTexts() []Scenario {
 	return []Scenario{
 		{Name: "A3/a text is cut at 255 octets", Run: func(s *S) {
@@ -188,7 +188,7 @@ func afterChannelClose() []Scenario {
 			ch.Do(&wire.TxSelect{})
 		}},
 		{Name: "A5/a close-ok that nobody asked for", Run: func(s *S) {
-			// Send nothing afterward. RabbitMQ's reader would reject it with 504, sometimes before the channel
+			// Send no further frames. RabbitMQ's connection reader would reject them with 504, sometimes before the channel
 			// responds.
 			s.Connect().Channel().Do(&wire.ChannelCloseOk{})
 		}},
@@ -303,7 +303,7 @@ func handshakeLimits() []Scenario {
 	}
 }
 
-// malformedFrames covers compatibility row A9: frames that are malformed by themselves.
+// malformedFrames covers compatibility row A9: individual malformed frames.
 func malformedFrames() []Scenario {
 	return []Scenario{
 		{Name: "A9/a frame above frame_max", Run: func(s *S) {
@@ -446,7 +446,7 @@ func malformedContents() []Scenario {
 	}
 }
 
-// tableTypes covers compatibility row A13: types of field tables.
+// tableTypes covers compatibility row A13: value types in field tables.
 func tableTypes() []Scenario {
 	return []Scenario{
 		{Name: "A13,G5/headers of every type arrive as they were sent", Kinds: Everywhere(), Run: func(s *S) {

@@ -132,7 +132,7 @@ func connectionOf(s *S, clientName string) string {
 	return found
 }
 
-// amqplain is the response of AMQPLAIN: a table without its length.
+// amqplain encodes a SASL AMQPLAIN response, which is a field table without its length prefix.
 func amqplain(fields T) []byte {
 	b, err := wire.AppendTable(nil, fields)
 	if err != nil {
@@ -318,7 +318,7 @@ func channelNumbers() []Scenario {
 			u := s.User("u", "", ".*", ".*", ".*")
 			s.HTTP("PUT", "/api/user-limits/"+u+"/max-channels", T{"value": 1})
 			s.Connect(As(u, "secret")).Channel()
-			s.Eventually("the next is refused", func() bool { // RabbitMQ counts channels a little later
+			s.Eventually("the next is refused", func() bool { // RabbitMQ's channel count lags slightly
 				c := s.Connect(As(u, "secret"))
 				c.Number(1).Open()
 				return c.Over()
@@ -477,7 +477,7 @@ func ends() []Scenario {
 			ch := c.Channel()
 			q := ch.Queue("q", nil)
 			ch.Publish("", q, P{}, "whole")
-			s.Queue(q, 1, 0) // cutting the socket would discard unread data
+			s.Queue(q, 1, 0) // wait first: closing the socket would discard unread data
 			ch.Send(&wire.BasicPublish{RoutingKey: q})
 			ch.Header(10, P{})
 			ch.Body("half")

@@ -11,8 +11,8 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// jmsTopic covers compatibility row D23: the exchange type that rabbitmq-jms-client uses for topic selectors. The
-// selectors are written as that client's compiler writes them, except that $name abbreviates {'ident',<<"name">>}.
+// jmsTopic covers compatibility row D23: the exchange type that rabbitmq-jms-client uses for topic selectors. The selectors
+// are in that client's compiled form, except that $name abbreviates {'ident',<<"name">>}.
 func jmsTopic() []Scenario {
 	return []Scenario{
 		{Name: "D23/comparisons and arithmetic", Run: func(s *S) {

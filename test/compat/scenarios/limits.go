@@ -90,8 +90,8 @@ func limitsOfVHosts() []Scenario {
 	}
 }
 
-// oneAtATime tests a limit of one connection. RabbitMQ counts a connection shortly after open-ok, so extra connections
-// may get in. They are closed along with the first.
+// oneAtATime tests a connection limit of 1. RabbitMQ counts a connection only shortly after open-ok, so it may admit extra
+// connections. The scenario closes those along with the first one.
 func oneAtATime(s *S, connect func() *Conn) {
 	first := connect()
 	var early []*Conn

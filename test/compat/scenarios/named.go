@@ -3,7 +3,7 @@ package scenarios
 // Difference is a deliberate difference between Warren and RabbitMQ. Any other
 // difference between two transcripts is a bug.
 type Difference struct {
-	Row              string // the row that requires it
+	Row              string // the compatibility row that requires the difference
 	RabbitMQ, Warren string
 }
 
@@ -54,7 +54,7 @@ func Differences() []Difference {
 	}
 }
 
-// Kept lists where RabbitMQ 4.x differs from 3.10, and Warren keeps the behavior of 3.10.
+// Kept lists the RabbitMQ 3.10 behaviors that Warren keeps although 4.x changed them.
 func Kept() []Difference {
 	return []Difference{
 		{"D15", "In 4.x, timestamps never match in a headers exchange",

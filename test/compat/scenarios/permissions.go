@@ -246,7 +246,7 @@ func changedUsers() []Scenario {
 	}
 }
 
-// accessSource cites the RabbitMQ source for the error texts in accesses.
+// accessSource cites the RabbitMQ source for the error texts that the accesses function produces.
 const accessSource = "rabbit_access_control.erl, check_resource_access/4 and check_topic_access/4 (main 5b09e55)"
 
 // accesses inserts the name of the missing permission before "access to", as 4.x does. The permission depends on the

@@ -507,7 +507,7 @@ func policiesAndArguments() (list []Scenario) {
 			applied(s, q)
 			ch.Confirm()
 			var first string
-			for _, b := range []string{"1", "2", "3", "4"} { // a quorum queue refuses a little later
+			for _, b := range []string{"1", "2", "3", "4"} { // a quorum queue starts rejecting slightly past its limit
 				ch.Publish("", q, P{}, b)
 				s.Silently(func() { ch.Confirms(1) })
 			}
@@ -603,7 +603,7 @@ func operatorPolicies() (list []Scenario) {
 	}...)
 }
 
-// reasonsSource cites the RabbitMQ source for the error texts in reasons.
+// reasonsSource cites the RabbitMQ source for the error texts that the reasons function produces.
 const reasonsSource = "rabbit_mgmt_wm_policy.erl, accept_content/2, and rabbit_policy.erl, apply_to_validation/2 (main 5b09e55)"
 
 // reasons rewrites 3.10's HTML-escaped policy errors to their 4.x form.

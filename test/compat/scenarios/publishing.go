@@ -272,7 +272,7 @@ func senders() []Scenario {
 	}
 }
 
-// copies covers compatibility rows G9, G14 and G15: CC and BCC, x-death of a publisher, and many messages.
+// copies covers compatibility rows G9, G14 and G15: CC and BCC, publisher-supplied x-death, and many messages.
 func copies() []Scenario {
 	return []Scenario{
 		{Name: "G9/CC and BCC are further keys, and BCC is not seen", Kinds: Everywhere(), Run: func(s *S) {

@@ -12,7 +12,7 @@ import (
 // replyTo is the pseudo-queue for direct reply-to.
 const replyTo = "amq.rabbitmq.reply-to"
 
-// repliesTagged cites the RabbitMQ source that assigns delivery tags to replies. 3.10 does not count replies.
+// repliesTagged cites the RabbitMQ source that assigns delivery tags to replies. In 3.10, replies use up no tag.
 const repliesTagged = "rabbit_channel.erl, handle_deliver0/4 and record_sent/8 (main 5b09e55)"
 
 // replies covers compatibility section M: direct reply-to.
@@ -403,7 +403,7 @@ func requester(s *S) (ch *Channel, requests string) {
 	return ch, requests
 }
 
-// ask sends a request for a direct reply.
+// ask publishes an RPC request that uses direct reply-to.
 func ask(ch *Channel, queue, question string) {
 	ch.Publish("", queue, P{ReplyTo: replyTo, CorrelationID: "1"}, question)
 }

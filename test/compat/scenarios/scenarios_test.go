@@ -137,7 +137,7 @@ func TestScenarios(t *testing.T) {
 	}
 }
 
-// TestFaults runs the scenarios in which nodes are killed, one after the other, on a cluster of their own.
+// TestFaults runs the scenarios that kill nodes. They run sequentially, on a dedicated cluster.
 func TestFaults(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

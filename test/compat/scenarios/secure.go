@@ -8,7 +8,7 @@ import (
 	. "github.com/warrenmq/warren/test/compat/diff"
 )
 
-// secure covers compatibility rows B13 and B22: TLS, and clients that are not on the loopback.
+// secure covers compatibility rows B13 and B22: TLS and non-loopback clients.
 func secure() []Scenario {
 	greet := func(all ...Greeting) func(*S) {
 		return func(s *S) {

@@ -25,7 +25,7 @@ type difference transcript.Difference
 
 var variable = regexp.MustCompile(`(session-|amq\.gen-|subscription-)[\w-]{22}|(RabbitMQ/)[\d.]+|("time"\\c)\d+`)
 
-// accepted is a recorded SUBSCRIBE that gets no ERROR, so its connection stays open in Warren too.
+// accepted matches a recorded SUBSCRIBE that succeeds. With no ERROR, the connection stays open on Warren too.
 const accepted = "x-stream-match-unfiltered:true\na < RECEIPT|receipt-id:r||\na stays open\n"
 
 func TestScenarios(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 const errorHeaders = "ERROR|content-type:text/plain|message:"
 
-// warrenError is the transcript of an ERROR that closes connection a.
+// warrenError returns the transcript lines for an ERROR frame that closes connection "a".
 func warrenError(message, body string) string {
 	return "a < " + errorHeaders + message + "|version:1.0,1.1,1.2||" + body + "\n"
 }

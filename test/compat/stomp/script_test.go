@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/test/stompclient"
 )
 
-// script is one run of a scenario. In its texts, $ stands for the scenario's prefix.
+// script is one run of a scenario. In frames and transcripts, $ stands for the scenario's name prefix.
 type script struct{ *transcript.Script }
 
 // peer is one STOMP connection.
@@ -47,7 +47,7 @@ func (s *script) connect(name string, headers ...string) *peer {
 	return p
 }
 
-// refused sends each frame on a connection of its own and records the ERROR.
+// refused sends each frame on a separate connection and records the resulting ERROR.
 func (s *script) refused(frames ...string) {
 	for _, f := range frames {
 		s.connect("a").fail(f)
@@ -107,8 +107,7 @@ func (p *peer) response() (stompclient.Frame, error) {
 	}
 }
 
-// fail sends a frame with a receipt, and records the response and whether the
-// connection survives it.
+// fail sends a frame with a receipt header, and records the response and whether the connection stays open.
 func (p *peer) fail(frame string) {
 	p.send(withReceipt(frame))
 	p.end("r")
@@ -144,7 +143,7 @@ func (p *peer) note(f stompclient.Frame) {
 		b, _, _ = strings.Cut(b, ":")
 		return cmp.Compare(a, b)
 	})
-	if length := "content-length:" + strconv.Itoa(len(f.Body)); len(f.Body) > 0 { // the client has relied on it
+	if length := "content-length:" + strconv.Itoa(len(f.Body)); len(f.Body) > 0 { // the client already used this header to read the body
 		headers = slices.DeleteFunc(headers, func(h string) bool { return h == length })
 	}
 	p.s.Notef("%s < %s|%s||%s", p.name, f.Command, strings.Join(headers, "|"), f.Body)

@@ -33,7 +33,7 @@ func (s *Script) API(method, path, body string) (status int, response []byte) {
 	return status, response
 }
 
-// Change calls the HTTP API, which must succeed.
+// Change sends an HTTP API request and fails the scenario unless it succeeds.
 func (s *Script) Change(method, path, body string) {
 	if status, response := s.API(method, path, body); status >= 300 {
 		s.T.Fatalf("%s %s: %d %s", method, path, status, response)

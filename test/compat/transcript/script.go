@@ -16,8 +16,8 @@ const Timeout = time.Minute
 // Script is one run of a scenario.
 type Script struct {
 	T *testing.T
-	// Prefix keeps the names of this scenario apart from those of others.
-	// The suite's placeholder stands for it in arguments and in the transcript.
+	// Prefix makes this scenario's object names unique. In arguments and in the transcript, it is written as
+	// Suite.Placeholder.
 	Prefix string
 
 	placeholder string

@@ -21,7 +21,7 @@ import (
 // concurrency is the number of scenarios that run at once. They mostly wait.
 const concurrency = 12
 
-// Scenario is a named exchange with a broker.
+// Scenario is a named sequence of interactions with a broker.
 type Scenario struct {
 	Name        string
 	Run         func(*Script)
@@ -30,19 +30,19 @@ type Scenario struct {
 	Exclusive bool
 }
 
-// Difference is a deliberate difference: a text in the reference's transcript and Warren's replacement for it.
+// Difference is a deliberate deviation: a text in the reference broker's transcript, and the text expected from Warren.
 type Difference struct{ Reason, Reference, Warren string }
 
-// Suite holds what a set of scenarios has in common.
+// Suite holds the settings shared by a set of scenarios.
 type Suite struct {
-	Name        string // starts the prefix of each scenario; suites that share a broker need different names
+	Name        string // first part of each Script.Prefix; must be unique among suites that share a broker
 	File        string // the recorded transcripts
 	Command     string // the command that records them
 	Record      bool   // write File instead of comparing with it
 	Placeholder string // stands for Script.Prefix
 
 	Normalize func(transcript string) string // optional: masks what varies between runs
-	Adjust    func(recording string) string  // optional: applies the differences of all scenarios
+	Adjust    func(recording string) string  // optional: applies the differences common to all scenarios
 }
 
 // Run runs each scenario as a subtest.

@@ -1,4 +1,4 @@
-// Package wait has helpers with which tests sleep, poll and wait for goroutines.
+// Package wait provides test helpers for sleeping, polling and waiting for goroutines.
 package wait
 
 import (

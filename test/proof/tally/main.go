@@ -128,7 +128,7 @@ func read(file string) (suites []suite, err error) {
 	return suites, nil
 }
 
-// table prints all suites and says whether something failed.
+// table prints the results of all suites and reports whether any test failed.
 func table(out io.Writer, suites []suite) bool {
 	const row = "%-28s %7v %7v %7v\n"
 	fmt.Fprintf(out, row, "suite", "passed", "failed", "skipped")

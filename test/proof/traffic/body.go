@@ -5,8 +5,7 @@ import (
 	"hash/crc32"
 )
 
-// ID names one message: the channel it was published on and its number there,
-// from 1.
+// ID identifies a message by its publishing channel and its sequence number on that channel, starting at 1.
 type ID struct {
 	Session uint32
 	Number  uint64
@@ -15,7 +14,7 @@ type ID struct {
 // headSize covers the session, the number and the body's checksum.
 const headSize = 4 + 8 + 4
 
-// encode makes a body of size bytes, at least headSize, in buf.
+// encode builds a message body in buf. The body is size bytes long, but at least headSize.
 func (id ID) encode(buf []byte, size int) []byte {
 	b := append(buf[:0], make([]byte, max(size, headSize))...)
 	binary.BigEndian.PutUint32(b, id.Session)

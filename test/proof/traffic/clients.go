@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// Clients are a publisher and a consumer of one queue that work until they are stopped.
+// Clients is a publisher and a consumer of one queue. Both run until they are stopped.
 type Clients struct {
 	*Ledger
 	stopPublishing, stopConsuming context.CancelFunc

@@ -12,9 +12,9 @@ import (
 const (
 	// heartbeat is the shortest interval that AMQP allows. A client disconnects after three silent intervals.
 	heartbeat = time.Second
-	// handshakeLimit bounds a connect: a paused node's kernel still accepts.
+	// handshakeLimit is the handshake timeout. It is needed because a paused node's kernel still accepts connections.
 	handshakeLimit = 3 * time.Second
-	// retryEvery paces attempts to connect while no node answers.
+	// retryEvery is the interval between connection attempts while no node responds.
 	retryEvery = 20 * time.Millisecond
 )
 
@@ -72,7 +72,7 @@ func (r *ring) use(addr string) {
 	}
 }
 
-// connect tries one node after the other until one answers.
+// connect tries each node in turn until a connection succeeds.
 func (r *ring) connect(ctx context.Context) (*Conn, error) {
 	for {
 		c, err := Dial(ctx, r.current())

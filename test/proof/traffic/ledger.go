@@ -48,12 +48,12 @@ type Count struct {
 type session struct {
 	records []record
 	last    uint64 // highest number received
-	lastNew uint64 // highest number delivered without the flag
+	lastNew uint64 // highest number delivered without the redelivered flag
 }
 
 type record struct {
 	confirmed, refused bool
-	seen               uint32 // deliveries
+	seen               uint32 // number of deliveries
 	ackEpoch           uint32 // the connection that acknowledged it, or 0
 	sent               time.Time
 }
@@ -70,7 +70,7 @@ func (l *Ledger) begin() uint32 {
 	return number
 }
 
-// sending notes the next message of a session; it must come before the send.
+// sending allocates the ID of a session's next message. Call it before sending the message.
 func (l *Ledger) sending(s uint32) ID {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -146,7 +146,7 @@ func (l *Ledger) cancelled() {
 	l.count.Cancelled++
 }
 
-// delivered checks one delivery on the consumer's connection with this number.
+// delivered records and checks one delivery. epoch is the number of the consumer's connection.
 func (l *Ledger) delivered(body []byte, flagged bool, epoch uint32) (ID, bool) {
 	id, ok := decode(body)
 	l.mu.Lock()
@@ -176,8 +176,8 @@ func (l *Ledger) delivered(body []byte, flagged bool, epoch uint32) (ID, bool) {
 	return id, true
 }
 
-// order checks that a session's messages first arrive in publish order. The exception is a flagged message whose first
-// delivery may have been lost with a connection.
+// order checks that the first deliveries of a session's messages are in publish order. The exception is a message marked
+// redelivered, whose first delivery may have been lost when a connection failed.
 func (l *Ledger) order(id ID, r *record, flagged bool) {
 	s := l.sessions[id.Session]
 	if !flagged {
@@ -256,7 +256,7 @@ func (l *Ledger) Settled() error {
 	return l.Broken()
 }
 
-// Await waits until enough returns true.
+// Await waits until the ledger's counts satisfy the given predicate.
 func (l *Ledger) Await(ctx context.Context, what string, enough func(Count) bool) error {
 	for {
 		l.mu.Lock()

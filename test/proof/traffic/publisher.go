@@ -18,7 +18,7 @@ type Publisher struct {
 	Addrs  []string // tried in order
 	Queue  string
 	Rate   int // messages a second
-	Window int // unconfirmed messages
+	Window int // maximum number of unconfirmed messages
 	Size   int // bytes of a body
 
 	*mobile

@@ -1,4 +1,4 @@
-// Package control collects the commands that a leader appends to its log, so that many share one entry.
+// Package control batches the commands that a leader appends to its log, so that many commands share one entry.
 // The engine's components add to the Batch. Only the engine proposes it.
 package control
 
@@ -82,7 +82,7 @@ func (c *Batch) Modify(m queue.Modify) bool {
 	return fits
 }
 
-// Capture runs f and returns the settlements that it adds, which are then not proposed.
+// Capture runs f and returns the settlements that f adds, instead of keeping them in the batch.
 func (c *Batch) Capture(f func()) []Settlement {
 	unproposed, index := c.next.Settlements, c.index
 	c.next.Settlements, c.index = nil, nil
@@ -114,8 +114,8 @@ func (c *Batch) Proposed() []Settlement { return slices.Concat(c.flights...) }
 // Uncommitted lists the settlements in flight and those that are not proposed yet.
 func (c *Batch) Uncommitted() []Settlement { return append(c.Proposed(), c.next.Settlements...) }
 
-// Commands lists the modifications, then the settlements, and last the requests, so that they see the settlements.
-// With withReasons, the commands may say why they remove messages.
+// Commands returns the modifications, then the settlements, then the requests, so that requests see the settlements'
+// effects. If withReasons is set, commands may include the reason for removing a message.
 func (e Entry) Commands(withReasons bool) []queue.Command {
 	cs := make([]queue.Command, 0, len(e.Modifies)+len(e.Settlements)+len(e.Requests))
 	for _, m := range e.Modifies {

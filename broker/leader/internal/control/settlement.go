@@ -24,7 +24,7 @@ const (
 	Unseen       // the delivery never reached a client
 )
 
-// Returns reports whether the log requeues the message.
+// Returns reports whether the log command for f requeues the message.
 func (f Fate) Returns() bool { return f == Requeued || f == Failed || f == Interrupted }
 
 // UnknownBytes is the body size of a message that this leader has not read.

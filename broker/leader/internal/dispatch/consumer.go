@@ -24,12 +24,12 @@ func Cost(m *queue.Message) int64 {
 
 // Sink is the engine's side of one Consumer. It turns decisions into events for the edge.
 type Sink interface {
-	// Append adds d to the next event. If d is the first delivery, the more argument estimates how many will follow.
+	// Append adds d to the next event. For the event's first delivery, "more" estimates how many will follow.
 	Append(d Delivery, more int)
 	// Send sends the event that Append has built. If the lease was lost, it takes the deliveries back and returns
 	// false.
 	Send() bool
-	// SendRead is Send for a reader, which needs no lease. It also sends the position, unless that is 0.
+	// SendRead is like Send for stream consumers and browsers, which need no lease. It also sends a nonzero position.
 	SendRead(position uint64)
 	// SendGot responds to basic.get with a message. If the lease was lost, it takes d back and returns false.
 	SendGot(d Delivery, noAck bool) bool
@@ -55,16 +55,16 @@ type Consumer struct {
 	StreamFilter             *filter.Stream
 	Start                    func(*queue.Queue) uint64 // finds a reader's first position; nil if none was requested
 
-	Counted  bool  // the message credit applies
+	Counted  bool  // deliveries are limited by message credit
 	Messages int   // message credit
 	Bytes    int64 // byte credit
-	Active   bool  // false if it only holds messages
+	Active   bool  // false if the consumer only holds unacknowledged messages
 	Withheld bool  // a deferred delivery was withdrawn, so later ones must be too; see Traits.StrictOrder
 
 	standby bool  // another consumer is the single active one
-	inRound bool  // it is in Env.round
+	inRound bool  // the consumer is in Env.round
 	unsent  int   // the cost of the deliveries in the sink's next event
-	view    *view // set if it consumes from a queue with a filter
+	view    *view // set for a queue consumer that has a filter
 	reader        // used by stream consumers and browsers
 }
 
@@ -74,7 +74,7 @@ func (c *Consumer) Attached() bool { return *c.Connected }
 // Standby reports whether another consumer is the single active one.
 func (c *Consumer) Standby() bool { return c.standby }
 
-// HasCredit reports whether c can take a message now. A detached consumer cannot: with no-ack, the message would be lost.
+// HasCredit reports whether c can take a message now. It is false while c is detached, since no-ack messages would be lost.
 func (c *Consumer) HasCredit() bool {
 	return c.Active && !c.standby && c.Attached() && c.Bytes > 0 && (c.Messages > 0 || !c.Counted)
 }

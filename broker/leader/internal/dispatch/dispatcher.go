@@ -10,9 +10,9 @@ type dispatcher interface {
 	tracker.Observer
 	traits() Traits
 
-	// open prepares a consumer before it is added. old is the consumer that it resumes, or nil.
+	// open prepares c before it is added. If c resumes an earlier consumer, old is that consumer; otherwise nil.
 	open(c, old *Consumer) error
-	// remove forgets a consumer. successor is the consumer that resumes it, or nil.
+	// remove removes c. If c is being resumed, successor is its replacement; otherwise nil.
 	remove(c, successor *Consumer)
 
 	// serve makes one pass: it responds to the waiting gets, then delivers to the consumers that have credit.
@@ -48,7 +48,7 @@ type Traits struct {
 	// RefusesFilters means that consumers must not have a filter.
 	RefusesFilters bool
 
-	outOfOrder bool // it passes over ready messages; see scan.go
+	outOfOrder bool // the dispatcher may skip over ready messages; see scan.go
 }
 
 // Stats are the statistics that depend on the dispatcher. See leader.Figures.

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// filtered serves a queue in which some consumers have a filter. Its state is their views.
+// filtered is the dispatcher for a queue with filtered consumers. Its only state is each such consumer's view.
 type filtered struct{ plain }
 
 func (filtered) traits() Traits { return Traits{outOfOrder: true} }
@@ -27,15 +27,15 @@ func (f filtered) caughtUp(c *Consumer) bool {
 }
 
 // view is a filtered consumer's own position in a queue. Each message up to the cursor is in the pending set, did not
-// match the filter, or was not ready when the view reached it. Such a message joins the pending set when it becomes
-// ready again.
+// match the filter, or was not ready when the cursor reached it. In the last case, the message joins the pending set
+// when it becomes ready again.
 type view struct {
 	filter *filter.Filter
 
 	cursor  uint64
 	pending seqs.Set // the tracker.Key of each message that is not evaluated yet
-	count   uint64   // the size of pending
-	ranked  bool     // pending is ordered by priority, and every message passes through it
+	count   uint64   // size of the pending set
+	ranked  bool     // every message goes through the pending set, which is ordered by priority
 	horizon uint64   // if ranked: how far to look before choosing a message
 
 	// The remaining allowance for the current pass.
@@ -45,7 +45,7 @@ type view struct {
 	scanning bool // the last pass ended before the consumer had seen every message
 }
 
-// openView gives a consumer with a filter its view. old is the subscription that c resumes, or nil.
+// openView creates the view for a filtered consumer. old is the consumer that c resumes, or nil.
 func (q *Queue) openView(c, old *Consumer) error {
 	if c.Filter == "" || !c.Active {
 		return nil
@@ -78,8 +78,8 @@ func (v *view) add(k tracker.Key) {
 	}
 }
 
-// checkViews restarts the views whose order has changed, and those of consumers that have been without credit for so
-// long that most of their pending messages are gone.
+// checkViews resets a view if its ordering has changed, or if its consumer has had no credit for so long that most
+// of the pending messages have left the queue.
 func (f filtered) checkViews() {
 	q := f.q
 	for _, c := range q.consumers {
@@ -94,7 +94,7 @@ func (f filtered) checkViews() {
 	}
 }
 
-// serve lets consumers take turns as plain does. A consumer that finds nothing is left out for the rest of the pass.
+// serve delivers round robin, like plain.serve. A consumer with no matching message is skipped for the rest of the pass.
 func (f filtered) serve() {
 	f.checkViews()
 	if !f.begin() {
@@ -124,8 +124,8 @@ func (f filtered) serve() {
 	}
 }
 
-// turns lists the indexes of the consumers that have credit, by priority and then in turn. It gives the filtered ones
-// equal parts of the pass, so that an expensive filter does not starve the others.
+// turns returns the indexes of the consumers that have credit, by priority and then in round-robin order. It splits
+// the pass's scan budget equally among filtered consumers, so that an expensive filter does not starve the others.
 func (f filtered) turns() []int {
 	q := f.q
 	turns := make([]int, 0, len(q.consumers))
@@ -155,8 +155,8 @@ func (f filtered) next(c *Consumer) (Delivery, bool) {
 	return f.nextMatching(c)
 }
 
-// nextMatching delivers the next message that the filter of c selects. If the consumer's share of the pass ends first,
-// the queue gets another pass.
+// nextMatching delivers the next message that matches c's filter. If c's scan budget runs out first,
+// another pass is scheduled.
 func (f filtered) nextMatching(c *Consumer) (d Delivery, ok bool) {
 	q := f.q
 	v := c.view
@@ -223,7 +223,7 @@ func (f filtered) sortView(v *view) bool {
 	return v.cursor >= v.horizon
 }
 
-// peek returns the next message of the view. live is false if it has left the queue.
+// peek returns the view's next message. live is false if that message has left the queue.
 func (v *view) peek(q *Queue) (it queue.Item, exists, live bool) {
 	if !v.pending.Empty() {
 		it, live = q.env.Store.Lookup(q.id, tracker.Key(v.pending.First()).Seq())
@@ -245,7 +245,7 @@ func (v *view) pass(seq uint64) {
 	v.count--
 }
 
-// deliverable reports whether a message is ready. It delays or expires the message if that is due.
+// deliverable reports whether a message is ready. It first applies any delay or expiry to the message.
 func (f filtered) deliverable(it *queue.Item, live bool) bool {
 	if !live || f.q.msgs.Taken(it.Seq) {
 		return false

@@ -20,19 +20,19 @@ type keyState struct {
 	id     keyID
 	parked seqs.Set // scanned messages that no consumer holds; only the first may be delivered
 
-	// held counts the messages that are delivered and whose outcome is not committed. owner is nil if there are
-	// none. It is also nil if several consumers got them before the queue had groups: the key then waits for all.
+	// held counts the delivered messages whose outcome is not yet committed. owner is nil if the count is 0, or if
+	// several consumers received the messages before groups were enabled. The key then waits until all are settled.
 	held     int
 	owner    *keyOwner
 	since    time.Time // when the owner got the key
 	yielding bool      // deliveries to the owner are paused, so that another consumer can take the key
 
-	heap  *keyHeap    // where it waits for delivery; nil if it cannot be delivered now
+	heap  *keyHeap    // the heap that contains this key; nil if the key is not deliverable now
 	index int         // the position in heap
 	order tracker.Key // position of the first parked message; a lower bound until its priority is known
 }
 
-// keyOwner is a subscription's share of the keys.
+// keyOwner tracks the keys that one subscription owns.
 type keyOwner struct {
 	consumer *Consumer // set by grouped.taker
 	keys     int
@@ -45,11 +45,11 @@ type keyOwner struct {
 type keyTable struct {
 	keys    map[keyID]*keyState
 	held    map[uint64]*keyState // by sequence number
-	awaited map[uint64]keyID     // by sequence number: first parked messages that are not ready, such as a delayed retry
+	awaited map[uint64]keyID     // keys whose first parked message is not ready (e.g. a delayed retry), by its sequence number
 	free    keyHeap              // keys with parked messages and no owner
 	spare   []*keyState          // for reuse
 
-	busy, busyKeyless  int // keys with held messages, and how many of them are messages without a key
+	busy, busyKeyless  int // number of keys with held messages, and how many of those stand for keyless messages
 	parked             int // the number of parked messages
 	deliveries         uint64
 	keysPeak, heldPeak int
@@ -62,7 +62,7 @@ func newKeyTable() keyTable {
 	return keyTable{keys: make(map[keyID]*keyState), held: make(map[uint64]*keyState), awaited: make(map[uint64]keyID)}
 }
 
-// state returns the state of a key, and creates it if needed. The caller must then park or hold a message of it.
+// state returns a key's state, creating it if needed. The caller must then park or hold a message with that key.
 func (t *keyTable) state(id keyID) *keyState {
 	k := t.keys[id]
 	if k != nil {
@@ -78,7 +78,7 @@ func (t *keyTable) state(id keyID) *keyState {
 	return k
 }
 
-// park makes seq wait for its turn.
+// park adds message seq to the messages waiting under key k.
 func (t *keyTable) park(k *keyState, seq uint64) {
 	if !k.parked.Add(seq) {
 		return
@@ -89,7 +89,7 @@ func (t *keyTable) park(k *keyState, seq uint64) {
 	}
 }
 
-// unpark removes seq from the parked messages, if it is one of them. It may forget k.
+// unpark removes seq from k's parked messages, if present. It may remove k from the table.
 func (t *keyTable) unpark(k *keyState, seq uint64) {
 	if k.parked.Remove(seq) {
 		t.parked--
@@ -97,7 +97,7 @@ func (t *keyTable) unpark(k *keyState, seq uint64) {
 	t.place(k)
 }
 
-// hold records that o has seq.
+// hold records that message seq was delivered to owner o.
 func (t *keyTable) hold(k *keyState, seq uint64, o *keyOwner, now time.Time) {
 	switch {
 	case k.held == 0:

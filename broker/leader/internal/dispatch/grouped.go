@@ -11,13 +11,13 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// grouped serves a queue with message groups. Its state is not replicated: a new leader rebuilds the owners
-// from the messages that the edges resume, and scans the rest again.
+// grouped serves a queue with message groups. Its state is not replicated: a new leader rebuilds key ownership
+// from the messages that the edges resume, and rescans the remaining messages.
 //
-// Every message up to cursor is held, parked under its key, or leaving the queue. A key's next delivery is always its
-// lowest parked message, and goes to the key's owner if there is one. A consumer owns a key until the outcomes of
-// all its deliveries are committed. If it lost the key earlier, a failover could lose its acknowledgement and bring
-// that message back after another consumer has processed a later one.
+// Every message up to the cursor is held, parked under its key, or leaving the queue. A key's next delivery is always
+// its oldest parked message, and goes to the key's owner if there is one. A consumer owns a key until all its
+// settlements for that key are committed. If the key were released sooner, a failover could lose an acknowledgement
+// and redeliver that message after another consumer had processed a later one.
 type grouped struct {
 	plain
 	keyTable
@@ -29,7 +29,7 @@ type grouped struct {
 	cursor   uint64
 	horizon  uint64 // with priorities: how far to scan before choosing a message
 	dropping int    // expired and dropped messages that are not committed yet; see awaitsCommit
-	starving bool   // the last pass left a consumer with credit and nothing to get
+	starving bool   // in the last pass, a consumer had credit but no message was available to it
 
 	// These fields are valid during one pass.
 	budget scanBudget
@@ -37,10 +37,10 @@ type grouped struct {
 	takers []*keyOwner // the consumers that have credit
 	share  int         // the average number of keys per consumer
 
-	unreadable bool // the last call of next stopped at a message that it could not read
+	unreadable bool // the last call to g.next stopped at an unreadable message
 }
 
-// newGrouped turns groups on, or changes their key, while consumers may hold messages.
+// newGrouped is called when message groups are enabled or the group key changes. Consumers may already hold messages.
 func newGrouped(q *Queue) *grouped {
 	g := &grouped{
 		plain: plain{q}, keyTable: newKeyTable(), owners: make(map[*tracker.Holder]*keyOwner),
@@ -58,8 +58,8 @@ func (*grouped) traits() Traits {
 	return Traits{StrictOrder: true, RefusesFilters: true, outOfOrder: true}
 }
 
-// awaitsCommit holds deliveries back until the dropped and expired messages are committed. A failover could otherwise
-// bring them back after later messages of their key.
+// awaitsCommit pauses deliveries until pending drops and expirations are committed. Otherwise a failover could
+// restore those messages after later messages with the same key were delivered.
 func (g *grouped) awaitsCommit() bool { return g.dropping > 0 }
 
 func (g *grouped) caughtUp(c *Consumer) bool { return g.plain.caughtUp(c) && !g.q.scanLag.continues }
@@ -81,7 +81,7 @@ func (g *grouped) owner(h *tracker.Holder) *keyOwner {
 	return o
 }
 
-// taker returns the owner through which c receives messages.
+// taker returns the keyOwner for consumer c.
 func (g *grouped) taker(c *Consumer) *keyOwner {
 	o := g.owner(&c.Holder)
 	o.consumer = c
@@ -119,8 +119,8 @@ func (g *grouped) readKey(it *queue.Item) (keyID, bool) {
 	return g.keyOf(it.Seq, &m), true
 }
 
-// Claiming gives a holder the key of a message that it resumes. It returns false if the takeover has ended and
-// another consumer has the key by now. The message then stays ready, and is redelivered in its turn.
+// Claiming assigns a resumed message's key to the message's holder. It returns false if the takeover has ended and
+// another consumer now owns the key. The message then stays ready and is redelivered in order.
 func (g *grouped) Claiming(by *tracker.Holder, it queue.Item) bool {
 	id, ok := g.readKey(&it)
 	if !ok {
@@ -134,7 +134,7 @@ func (g *grouped) Claiming(by *tracker.Holder, it queue.Item) bool {
 	return true
 }
 
-// Returning parks a held message again. From now on it blocks the later messages of its key.
+// Returning parks a message that is being requeued, so that it blocks later messages with the same key.
 func (g *grouped) Returning(seq uint64) {
 	if k := g.held[seq]; k != nil && seq <= g.cursor { // otherwise the scan will reach it
 		g.park(k, seq)
@@ -151,8 +151,8 @@ func (g *grouped) Ready(seq uint64, priority uint8) {
 	}
 }
 
-// Discarding removes a ready message that expires or is dropped. Its key does not wait for the commit, because the
-// first message of a key may always be leaving while the queue is at its limit.
+// Discarding removes a ready message that expires or is dropped. Its key is not blocked until the commit: in a queue
+// at its length limit, a key's first message may always be in the middle of being dropped.
 func (g *grouped) Discarding(f control.Fate, it queue.Item) {
 	if f == control.Expired || f == control.Dropped {
 		g.dropping++

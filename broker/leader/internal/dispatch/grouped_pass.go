@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	// rankedKeys limits the free keys among which priorities are compared, because each of them costs memory.
+	// rankedKeys limits how many unowned keys are compared by priority, because each one costs memory.
 	rankedKeys = 1 << 16
-	// minKeyTenure is how long a consumer keeps a key before it can be made to yield it. A handover pauses the key
-	// until the owner's acknowledgements have gathered at its edge and are committed, so it must be rare.
+	// minKeyTenure is the minimum time that a consumer owns a key before the key can be reassigned. Reassignment must
+	// be rare, because it pauses the key until the owner's acknowledgements are batched at the edge and committed.
 	minKeyTenure = 200 * time.Millisecond
 )
 
@@ -68,8 +68,8 @@ func (g *grouped) findTakers() {
 	g.share = g.busy / max(consumers, 1)
 }
 
-// cancelFiltered cancels the filtered consumers that subscribed before the queue had groups. A detached one is
-// canceled when it resumes, so its view must stay bounded until then.
+// cancelFiltered cancels filtered consumers that subscribed before message groups were enabled. A detached consumer
+// is canceled only when it resumes, so its view must stay bounded until then.
 func (g *grouped) cancelFiltered() {
 	filtered{g.plain}.checkViews()
 	for _, c := range slices.Clone(g.q.consumers) {
@@ -232,7 +232,7 @@ func takerOf(k *keyState, takers []*keyOwner, idlest *keyOwner) *keyOwner {
 	return nil
 }
 
-// mustYield reports whether the owner o must give k up because idlest has too little work. Without this, a
+// mustYield reports whether owner o must give up key k because the idlest consumer has too little work. Otherwise a
 // consumer would keep its keys for as long as they have a backlog, and new consumers would get none.
 func (g *grouped) mustYield(k *keyState, o, idlest *keyOwner) bool {
 	if !g.starving || k.held == 0 || idlest.consumer.Priority < o.consumer.Priority {

@@ -5,8 +5,8 @@ import "slices"
 // chunkBytes is the approximate size of one event with deliveries.
 const chunkBytes = 128 << 10
 
-// Serve makes one pass over the queue, and sends each consumer its deliveries in few large events.
-// It leaves the tracker stalled if a consumer must wait for messages that are ready.
+// Serve makes one pass over the queue, batching each consumer's deliveries into a few large events.
+// It leaves the tracker marked as stalled if ready messages cannot yet be delivered to a waiting consumer.
 func (q *Queue) Serve() {
 	q.msgs.Stalled = false
 	if q.settings.Paused {
@@ -34,8 +34,8 @@ func (q *Queue) servePaused() {
 	q.gets = nil
 }
 
-// beginDelivery reports whether messages are wanted and may be delivered. blocked is the dispatcher's own reason to wait.
-// If messages are wanted, the queue is stalled until serveGets succeeds.
+// beginDelivery reports whether there is demand for messages and delivery is allowed. A dispatcher sets blocked if it
+// has its own reason to wait. If there is demand, the queue is marked as stalled until serveGets succeeds.
 func (q *Queue) beginDelivery(blocked bool) bool {
 	if len(q.gets) == 0 && !slices.ContainsFunc(q.consumers, (*Consumer).HasCredit) {
 		return false
@@ -54,7 +54,7 @@ func (q *Queue) reserved(seq uint64) bool {
 	return true
 }
 
-// enlist charges c for d and adds d to its next event. It returns false if the lease was lost.
+// enlist deducts d from c's credit and adds d to c's next event. It returns false if the lease was lost.
 func (q *Queue) enlist(c *Consumer, d *Delivery) bool {
 	if !c.inRound {
 		c.inRound = true
@@ -73,8 +73,8 @@ func (q *Queue) enlist(c *Consumer, d *Delivery) bool {
 	return c.Sink.Send()
 }
 
-// expectedAfter estimates how many more deliveries will join the event that c gets next, if each costs size bytes.
-// The estimate only sizes the event's list.
+// expectedAfter estimates how many more deliveries of the given size will be added to c's next event.
+// The estimate is used only to preallocate the event's slice.
 func (q *Queue) expectedAfter(c *Consumer, size int) int {
 	ready := q.dispatcher.backlog(c)
 	n := int(min(ready/uint64(len(q.consumers)), uint64(min(max(c.Bytes, 0), chunkBytes))/uint64(size)+1))
@@ -93,7 +93,7 @@ type pendingGet struct {
 // Get queues a basic.get for the next pass.
 func (q *Queue) Get(c *Consumer, noAck bool) { q.gets = append(q.gets, pendingGet{c, noAck}) }
 
-// RetryGet puts a basic.get whose response was withheld ahead of the others.
+// RetryGet puts a basic.get back at the front of the waiting gets after its response was withheld.
 func (q *Queue) RetryGet(c *Consumer) { q.gets = slices.Insert(q.gets, 0, pendingGet{c: c}) }
 
 // serveGets responds to the waiting gets. It returns false if they must keep waiting.
@@ -121,7 +121,7 @@ func (q *Queue) serveGets() bool {
 	return true
 }
 
-// Exhausted reports whether the last pass gave c everything that it can have now.
+// Exhausted reports whether the last pass delivered all messages currently available to c.
 func (q *Queue) Exhausted(c *Consumer) bool {
 	switch {
 	case c.Counted && c.Messages <= 0, c.standby:

@@ -25,9 +25,9 @@ type Env struct {
 type Host interface {
 	// Serving reports whether the takeover has ended, so that all consumers are known.
 	Serving() bool
-	// MayDeliver reports whether the lease and the mark allow deliveries. If not, another pass follows when they may.
+	// MayDeliver reports whether the lease and the mark allow deliveries. If not, another pass runs once they do.
 	MayDeliver() bool
-	// Reserve raises the mark if seq is close to it or above it. Another pass follows the commit.
+	// Reserve raises the mark if seq is near or above it. Another pass runs after the new mark is committed.
 	Reserve(seq uint64)
 	// Schedule requests another pass.
 	Schedule()
@@ -85,13 +85,13 @@ func (q *Queue) Open(c, old *Consumer) error {
 		return q.openReader(c)
 	}
 	if c.Start != nil {
-		q.isStream = true // a queue that a publish has created may not have its settings yet
+		q.isStream = true // a queue created by a publish may not have its settings yet
 		q.choose()
 	}
 	return q.dispatcher.open(c, old)
 }
 
-// Add inserts a consumer by age. A resumed consumer may be older than the present ones.
+// Add inserts c into the consumer list, oldest first. A resumed consumer may be older than the existing ones.
 func (q *Queue) Add(c *Consumer) {
 	if c.Browse {
 		q.browsers = append(q.browsers, c)
@@ -120,7 +120,7 @@ func (q *Queue) Cancel(c *Consumer) {
 	}
 }
 
-// Remove removes a consumer and its waiting gets. successor is the consumer that resumes it, or nil.
+// Remove removes c and its waiting gets. If c is being resumed, successor is its replacement; otherwise nil.
 func (q *Queue) Remove(c, successor *Consumer) {
 	q.dispatcher.remove(c, successor)
 	if q.sole == c && successor != nil && !successor.Active {
@@ -173,7 +173,7 @@ func (q *Queue) Find(match func(*Consumer) bool) *Consumer {
 	return nil
 }
 
-// Rivals lists the consumers that cannot coexist with c because one of the two is exclusive. It omits old, which c resumes.
+// Rivals lists the consumers that conflict with c because either side is exclusive. It omits the consumer c is resuming.
 func (q *Queue) Rivals(c, old *Consumer) (list []*Consumer) {
 	for _, o := range q.consumers {
 		if c.Active && o.Active && o != old && (o.Exclusive || c.Exclusive) {

@@ -7,13 +7,13 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// A reader is a subscription that is only a position: a stream's consumer, or a queue's browser. It holds nothing, so
-// there are no marks, settlements or requeues, and its edge tells the next leader where to continue. Reading needs no
+// A reader is a stream consumer or a queue browser. Its only state is a position. It holds no messages, so it needs
+// no marks, settlements or requeues, and its edge tells the next leader where to continue. Reading needs no
 // lease, because every applied entry is committed.
 
 const (
-	// feedWork limits the work for one queue's readers in a pass, so that a reader that starts far back does not delay
-	// the group's other queues. A delivery counts with its size, and a skipped message with the cost of examining it.
+	// feedWork limits the work done for one queue's readers in a pass, so that a reader far behind does not delay the
+	// group's other queues. A delivery costs its size, and a skipped message costs the work of examining it.
 	feedWork = 256 << 10
 	// feedAtOnce bounds the messages that are looked up while the state is locked.
 	feedAtOnce = 64
@@ -21,7 +21,7 @@ const (
 	skippedBytesPerStep = 4
 )
 
-// reader is the state of a reader.
+// reader is the state of a stream consumer or queue browser.
 type reader struct {
 	next       uint64         // the sequence number to read next
 	filter     *filter.Filter // nil: all messages
@@ -54,7 +54,7 @@ func (q *Queue) openReader(c *Consumer) (err error) {
 // ServeBrowsers makes one pass for the browsers. They are served even while the queue is paused.
 func (q *Queue) ServeBrowsers() { q.feed(q.browsers, &q.browserTurn) }
 
-// feed reads for readers in turn while they have credit, and schedules q again if work is left.
+// feed serves the readers round robin while they have credit, and reschedules q if work remains.
 func (q *Queue) feed(readers []*Consumer, turn *int) {
 	budget, unfinished := feedWork, false
 	for n := len(readers); n > 0 && budget > 0; n-- {
@@ -69,7 +69,7 @@ func (q *Queue) feed(readers []*Consumer, turn *int) {
 	}
 }
 
-// read sends c its next messages, and returns how much work that was.
+// read sends c its next messages and returns the amount of work done.
 func (q *Queue) read(c *Consumer) (work int) {
 	if !c.HasCredit() || c.next >= q.msgs.Next() {
 		return 0
@@ -142,7 +142,7 @@ func (c *Consumer) sendRead() {
 	c.Sink.SendRead(position)
 }
 
-// countFiltered counts the evaluations of consumer filters, and those among them that did not select the message.
+// countFiltered records how many messages consumer filters evaluated, and how many of those did not match.
 func (q *Queue) countFiltered(evaluated, skipped int) {
 	if evaluated == 0 || q.env.Filters == nil {
 		return
@@ -155,11 +155,11 @@ func (q *Queue) countFiltered(evaluated, skipped int) {
 	counters.Skipped.Add(uint64(skipped))
 }
 
-// itemsAt looks up the next messages for c. If there are none, c moves to the end, unless it waits for a later
-// position.
+// itemsAt looks up the next messages for c. If there are none, it advances c to the end of the queue, unless c's
+// position is already past the end.
 func (q *Queue) itemsAt(c *Consumer, items []queue.Item) []queue.Item {
 	n := cap(items)
-	if c.Counted && c.filter == nil && !c.Browse { // it skips nothing
+	if c.Counted && c.filter == nil && !c.Browse { // this reader never skips a message
 		n = min(n, c.Messages)
 	}
 	q.env.Store.With(q.id, func(sq *queue.Queue) {

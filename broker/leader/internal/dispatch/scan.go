@@ -7,11 +7,11 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Message groups and consumer filters both deliver out of order: they pass over ready messages. Each has its own
-// cursor, and leaves the tracker's index valid for everything else: consumers without a filter, length limits and
-// statistics. Those skip a message that was taken out of order when they reach it.
+// Message groups and consumer filters both deliver out of order by skipping ready messages. Each uses its own cursor,
+// so the tracker's index stays valid for unfiltered consumers, length limits and statistics. When these users of
+// the index reach a message that was already taken out of order, they skip it.
 
-// How much one pass over a queue may read without delivering it. The queue then yields to the others of its group.
+// Limits on the messages that one pass may read without delivering them. The queue then yields to the group's others.
 const (
 	scanMessages = 4096
 	scanBytes    = 8 << 20
@@ -22,13 +22,13 @@ type scanBudget struct{ messages, bytes int }
 
 func (b *scanBudget) spent() bool { return b.messages <= 0 || b.bytes <= 0 }
 
-// skip charges for one message that was passed over, of which size bytes were read.
+// skip deducts one skipped message, and the bytes read for it, from the budget.
 func (b *scanBudget) skip(size int) {
 	b.messages--
 	b.bytes -= size
 }
 
-// scanLag tracks how long a queue's scan has been behind, so that waiting consumers have not seen every message.
+// scanLag tracks how long a queue's scan has been incomplete, leaving some messages unexamined for waiting consumers.
 type scanLag struct {
 	since     int64 // Unix nanoseconds; 0 if the previous pass was complete
 	continues bool  // the latest pass was not complete
@@ -41,9 +41,9 @@ func (l *scanLag) beginPass() {
 	l.continues = false
 }
 
-// continueScan gives q another pass. A waiting consumer may want the messages that are not examined yet, so the queue
-// is stalled, and neither its length limit nor a short TTL removes them. That lasts only for tracker.ExpiryGrace, because a
-// scan that never catches up must not suspend the limit.
+// continueScan schedules another pass. A waiting consumer may want the unexamined messages, so the queue is marked as
+// stalled, which keeps the length limit and short TTLs from removing them. The stall lasts at most
+// tracker.ExpiryGrace, so that a scan that never catches up cannot disable the length limit.
 func (q *Queue) continueScan() {
 	l, now := &q.scanLag, time.Now().UnixNano()
 	l.continues = true

@@ -38,7 +38,7 @@ func (q *Queue) Elect() {
 	case !q.settings.Quorum || best == nil || best.Priority <= now.Priority:
 		best = now
 	case now.Unacked() > 0:
-		now.standby = true // it gets no more messages, but is replaced only when it has settled all of them
+		now.standby = true // stop delivering, but replace this consumer only after it settles its messages
 		return
 	}
 	if best != nil {
@@ -70,8 +70,8 @@ func (q *Queue) activate(c *Consumer) {
 	c.Sink.SendActive(true)
 }
 
-// ResumeSingle decides whether a resumed consumer is the single active one. old is its previous subscription at this
-// leader, or nil. claims is set if its edge considers it active. An earlier leader's choice is kept, and if two
+// ResumeSingle decides whether the resumed consumer c is the single active one. old is c's previous subscription on
+// this leader, or nil. claims is true if c's edge considers c active. An earlier leader's choice is kept, and if two
 // consumers claim to be active, the first wins.
 func (q *Queue) ResumeSingle(c, old *Consumer, claims bool) {
 	if !q.settings.SingleActive || !c.Active {

@@ -12,8 +12,8 @@ import (
 // partBytes is the approximate fixed memory overhead of a part.
 const partBytes = 256
 
-// backlog is an ordered set of dead-lettered messages that records which targets already have each one. Many
-// messages share the same targets, so they are grouped into parts, and each message costs only its number.
+// backlog is an ordered set of dead-lettered messages that records which targets already have each one. Messages
+// with the same set of targets are grouped into a part, so only a number is stored per message.
 type backlog struct {
 	parts parts
 	by    map[string]*part // by part.key
@@ -22,8 +22,8 @@ type backlog struct {
 
 // part holds the messages of a backlog that have reached the same set of targets.
 type part struct {
-	safe    []queue.ID // ascending, and never changed
-	key     string     // safe, encoded as a map key
+	safe    []queue.ID // targets that have the messages; sorted and immutable
+	key     string     // part.safe, encoded as a map key
 	numbers seqs.Set
 	first   uint64
 	index   int // the position in the heap

@@ -2,9 +2,9 @@ package dlx
 
 import "sync"
 
-// blockedTargets is the set of targets that dead-lettered messages must skip. The router checks it just before it
-// publishes to a target. It also counts the messages that skipped each target. The target's retry queue must stay
-// until all of them have joined it. Otherwise, later messages would find the target unblocked and overtake them.
+// blockedTargets is the set of targets that dead-lettered messages must skip. The router checks the set just before
+// each publish. The set also counts the messages that skipped each target, because the target must stay blocked until
+// all of them are in its retry queue. Otherwise later messages would overtake them.
 type blockedTargets struct {
 	mu    sync.Mutex
 	count map[retryTarget]int // for each blocked target, the messages that skipped it and have no result yet
@@ -43,7 +43,7 @@ func (d *blockedTargets) skip(to retryTarget) bool {
 	return blocked
 }
 
-// release records that a message which skipped these targets has its result.
+// release decrements the counts of the targets that a message skipped, once the message's result is known.
 func (d *blockedTargets) release(left []retryTarget) {
 	if len(left) == 0 {
 		return

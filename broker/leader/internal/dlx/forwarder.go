@@ -13,8 +13,8 @@ const (
 	// maxInFlight and MaxBytesInFlight limit the messages that one queue has in flight.
 	maxInFlight      = 256
 	MaxBytesInFlight = 1 << 20
-	// maxRetryQueueBytes limits the memory of one queue's retry queues. Below the limit, messages for other targets
-	// overtake those that wait for a full target. Above it, they wait too.
+	// maxRetryQueueBytes limits the memory of one queue's retry queues. Below the limit, a full target does not delay
+	// messages for other targets. Above it, all messages wait.
 	maxRetryQueueBytes = 32 << 20
 	// The shortest and longest delay before a failed dead-lettered message is retried.
 	minBackoff = 100 * time.Millisecond
@@ -33,9 +33,9 @@ type Env struct {
 
 // Router sends messages to their targets.
 type Router interface {
-	// Route is leader.Config.DeadLetter.
+	// Route has the same contract as leader.Config.DeadLetter.
 	Route(s *queue.Settings, m Message, done func(error))
-	// Classify interprets an error that Route has passed to done.
+	// Classify interprets an error that Route passed to its callback.
 	Classify(err error) Result
 	// Saturated reports whether the node has reached its limit of bytes in flight.
 	Saturated() bool
@@ -53,7 +53,7 @@ type Message struct {
 
 // Result describes a failure that concerns particular targets. It is zero for any other result.
 type Result struct {
-	Full   bool // Target has rejected the message, and the queues in Safe have it
+	Full   bool // Target rejected the message; Safe lists the queues that stored it
 	Target queue.ID
 	Safe   []queue.ID
 
@@ -70,8 +70,8 @@ type Host interface {
 	Removed() bool
 }
 
-// Forwarder tracks the delivery of one queue's dead-lettered messages to their targets. The pending messages
-// are recorded in the log, so a new leader resends those whose arrival this leader has not committed.
+// Forwarder tracks the delivery of one queue's dead-lettered messages to their targets. Messages stay pending in
+// the log until their arrival is committed, and a new leader resends all pending messages.
 type Forwarder struct {
 	env      *Env
 	host     Host
@@ -98,7 +98,7 @@ type attempt struct {
 	silent  []retryTarget // targets whose response is overdue
 	aside   bool          // sent, but no longer counted as in flight because a response is overdue
 	hops    uint8
-	outcome queue.Counter // counted if the last send succeeds
+	outcome queue.Counter // the counter to increment if the latest send succeeds
 	tries   int
 	due     time.Time
 }
@@ -221,9 +221,9 @@ func (f *Forwarder) sendLater(m *attempt) {
 	f.host.ScheduleBy(m.due)
 }
 
-// send sends one message, and returns false if it cannot be read from the log. retrying identifies the
-// retry queue that the message was taken from, and is zero if there is none. A message that an operator is moving
-// is not sent now, but checked again later.
+// send sends one message, and returns false if the message cannot be read from the log. The second argument
+// identifies the retry queue that the message came from, or is zero. If an operator is moving the message,
+// send skips it and checks again later.
 func (f *Forwarder) send(m *attempt, retrying retryTarget) bool {
 	if _, moving := f.moving[m.Number]; moving {
 		if from := f.retryQueues[retrying]; from != nil {
@@ -248,7 +248,7 @@ func (f *Forwarder) send(m *attempt, retrying retryTarget) bool {
 	settings := f.settings
 	firstAttempt := m.tries == 0 && retrying == retryTarget{}
 	if former := f.former; former != nil && !settings.DeadLetters && firstAttempt {
-		settings = former // removing the exchange drops only the messages that their targets have refused
+		settings = former // after the dead-letter exchange is removed, drop only messages that a target refused
 	}
 	f.env.Router.Route(settings, dead, func(err error) {
 		f.env.Loop.Post(func() { f.handleResult(m, size, retrying, err) })

@@ -111,8 +111,8 @@ func (f *Forwarder) retryQueueFor(to retryTarget) *retryQueue {
 	return rq
 }
 
-// await records which targets are overdue in responding to m; silent is nil if there are none left. The retry
-// queues of targets that have responded resume.
+// await records the targets, if any, whose response to m is still overdue. It resumes the retry queues of
+// targets that have now responded.
 func (f *Forwarder) await(m *attempt, silent []queue.ID) {
 	was := m.silent
 	m.silent = nil
@@ -130,8 +130,7 @@ func (f *Forwarder) await(m *attempt, silent []queue.ID) {
 	}
 }
 
-// avoid returns the Dead.Avoid function for m. It skips all blocked targets except turn, the one that is being
-// retried.
+// avoid returns the Dead.Avoid function for m, which skips every blocked target except the one being retried.
 func (f *Forwarder) avoid(m *attempt, turn retryTarget) func(queue.ID) bool {
 	m.skipped = nil
 	return func(target queue.ID) bool {

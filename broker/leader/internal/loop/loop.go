@@ -33,7 +33,7 @@ type Loop struct {
 	touched []queue.ID
 }
 
-// New returns a loop that accepts work immediately. The expected argument is an error that Fail does not log.
+// New returns a loop that accepts work immediately. Fail does not log errors that match "expected".
 func New(logger *slog.Logger, expected error) *Loop {
 	return &Loop{Logger: logger, expected: expected, ready: make(chan struct{}, 1), closed: make(chan struct{})}
 }

@@ -15,14 +15,14 @@ const (
 	releaseMessages = 2048
 	releaseBytes    = 2 << 20
 	releaseReadTime = 100 * time.Millisecond
-	// releasePause follows a batch that was not full, because each batch costs a sync on every replica.
+	// releasePause is the delay after a partial batch. It exists because each batch costs an fsync on every replica.
 	releasePause = 20 * time.Millisecond
-	// dueRecheck is the longest wait for a due time. Timers do not notice when the system clock is set.
+	// dueRecheck is the maximum interval between checks of a due time, because timers miss system clock changes.
 	dueRecheck = 30 * time.Second
 )
 
-// Releaser appends scheduled messages to their queues when they are due. It needs no per-queue runtime state, and does not wait
-// for a takeover, because the state machine checks every release.
+// Releaser appends scheduled messages to their queues when they are due. It needs no per-queue runtime state. It can
+// run before the takeover ends, because the state machine validates every release.
 type Releaser struct {
 	loop     *loop.Loop
 	log      store.Log
@@ -31,7 +31,7 @@ type Releaser struct {
 	restores restoreHolds
 
 	timers map[queue.ID]*dueTimer // one for each queue with scheduled messages
-	due    []queue.ID             // the queues whose timers have fired, in turn
+	due    []queue.ID             // queues whose timers have fired, served round robin
 	busy   bool                   // a batch is in flight, or the pause after it is not over
 	pause  loop.Timer
 }
@@ -74,8 +74,8 @@ func (r *Releaser) Watch(sq *queue.Queue) {
 	r.loop.At(&t.Timer, time.Now().Add(wait))
 }
 
-// dueBy returns the latest due time of the messages to release. The queue of a delayed message exchange has scheduled
-// messages only if they arrived before its settings. They are released at once, and keep their due times.
+// dueBy returns the cutoff time: messages due by then are released. In a delayed message exchange's queue, messages
+// are scheduled only if they arrived before the queue's settings. Those are released at once and keep their due times.
 func dueBy(sq *queue.Queue, now time.Time) int64 {
 	if sq.Settings().Delays != "" {
 		return math.MaxInt64
@@ -89,7 +89,7 @@ func (r *Releaser) ReleaseDue() {
 		return
 	}
 	r.busy = true
-	due := r.due // the engine only appends to it meanwhile
+	due := r.due // safe to share: the engine only appends to r.due during the batch
 	stalled := r.restores.stalled
 	r.loop.Go(func() {
 		b := releaseBatch{log: r.log, now: r.now, stalled: stalled, readUntil: time.Now().Add(releaseReadTime)}
@@ -138,7 +138,7 @@ type releaseBatch struct {
 	messages queue.Builder
 	commands []queue.Command
 	dues     [][]int64 // the due times of each command's messages
-	queues   int       // how many queues have had their turn
+	queues   int       // number of queues processed so far
 	full     bool
 }
 

@@ -11,8 +11,8 @@ import (
 // RestorePatience is how long the due messages of a partly restored queue wait for the restore to make progress.
 const RestorePatience = 15 * time.Minute
 
-// restoreHolds keeps due messages in a queue while a restore loads it, because a message that is due earlier may
-// still follow. A hold ends after RestorePatience, so that an abandoned restore strands nothing.
+// restoreHolds holds back a queue's due messages during a restore, which may still load messages with earlier due
+// times. A hold expires after RestorePatience, so that an abandoned restore does not block messages forever.
 type restoreHolds struct {
 	loop *loop.Loop
 	wake func(queue.ID)

@@ -13,8 +13,8 @@ import (
 
 // Searches run on the caller's goroutine, and lock the state for one step at a time.
 const (
-	scheduledScanStep = 128 << 10 // records of a schedule
-	delayedScanStep   = 4096      // messages of a list
+	scheduledScanStep = 128 << 10 // schedule records per step
+	delayedScanStep   = 4096      // queue messages per step
 	// changeSearchTime is how long one Search runs before it returns its matches so far.
 	changeSearchTime = 500 * time.Millisecond
 	// redelayBytes limits the delayed messages that one Search copies.
@@ -25,8 +25,8 @@ const (
 type Source struct {
 	Log   store.Log
 	Queue queue.ID
-	// Delayed is set for the queue of a delayed message exchange, whose messages wait in the list with their delay as a
-	// TTL. There, a message's number is its sequence number, and a search by ID must read every message.
+	// Delayed is set for a delayed message exchange's queue, which stores ordinary messages with the delay as their TTL.
+	// In such a queue, message numbers are sequence numbers, and a search by ID must read every message.
 	Delayed bool
 	Last    uint64 // the highest number that was assigned when the Source was created
 }
@@ -99,7 +99,7 @@ func (s Source) Earliest(after queue.ScheduleKey, limit int) (list []queue.Sched
 	return earliest.List()
 }
 
-// Read reads a message that was listed earlier. ok is false if it cannot be read because it has been removed since.
+// Read reads a previously listed message. ok is false if the read failed because the message has been removed.
 func (s Source) Read(it queue.ScheduledItem) (m queue.Message, ok bool, err error) {
 	m, _, err = s.Log.Message(it.Ref)
 	if err == nil {

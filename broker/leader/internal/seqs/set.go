@@ -8,7 +8,7 @@ import (
 
 const (
 	blockBits = 16
-	// maxListed is the size at which a block's list is as large as a bitmap.
+	// maxListed is the number of entries at which a block's list uses as much memory as a bitmap.
 	maxListed = 4096
 	// blockBytes is the approximate fixed memory overhead of a block.
 	blockBytes = 64
@@ -25,9 +25,9 @@ type Set struct {
 type block struct {
 	high  uint64 // the shared upper bits
 	count int
-	skip  int                          // the words of bits before this one are zero
+	skip  int                          // all bitmap words before this index are zero
 	list  []uint16                     // ascending; used for up to maxListed numbers
-	bits  *[1 << blockBits / 64]uint64 // replaces list for more numbers; nil if the block is full
+	bits  *[1 << blockBits / 64]uint64 // used instead of the list above maxListed numbers; nil if the block is full
 }
 
 // Empty reports whether the set has no numbers.

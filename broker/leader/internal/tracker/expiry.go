@@ -13,11 +13,11 @@ const (
 	expireAtOnce = 4096
 	// expireAhead limits the expired messages whose removal is not committed yet.
 	expireAhead = 64 << 10
-	// ExpiryGrace is how long past its TTL a message waits for a consumer that would have received it in time, had the
-	// engine not been waiting for a lease or a commit.
+	// ExpiryGrace is how long a message may outlive its TTL when a consumer is ready for it but the engine is still
+	// waiting for a lease or a commit.
 	ExpiryGrace = time.Second
-	// spareTTLEntries is the size up to which the TTL heap is never cleared of settled messages. A larger heap is
-	// cleared when it has more than twice as many entries as the queue has messages.
+	// spareTTLEntries is the TTL heap size up to which settled messages are never pruned. A larger heap is pruned
+	// when it has more than twice as many entries as the queue has messages.
 	spareTTLEntries = 1024
 )
 
@@ -32,7 +32,7 @@ type expiryState struct {
 	aged    uint64 // numbers <= aged have reached the queue's TTL, or were gone
 	future  futureEntries
 
-	suspended bool // until the settings are verified
+	suspended bool // expiry is paused until the settings are verified
 	revising  int  // changes in flight that remove the dead-letter exchange: see Engine.Revise
 
 }
@@ -74,8 +74,9 @@ func Milliseconds(l queue.Limit) time.Duration {
 	return time.Duration(min(max(l.N, 0), century.Milliseconds())) * time.Millisecond
 }
 
-// Expire removes the ready messages whose TTL has passed. restoring says that a restore may still add messages with
-// earlier deadlines. Expiry then waits if its order matters: if messages have their own TTLs and go on to other queues.
+// Expire removes the ready messages whose TTL has passed. restoring is true if a restore may still add messages with
+// earlier deadlines. Expiry is then postponed if order matters, that is, if messages have per-message TTLs and are
+// forwarded to other queues.
 func (q *Queue) Expire(restoring bool) {
 	if !q.hasTTL() {
 		q.expiry.fresh, q.expiry.scanned, q.expiry.own = q.next, q.next-1, nil
@@ -85,7 +86,7 @@ func (q *Queue) Expire(restoring bool) {
 	held := restoring && q.expiry.timed && (q.settings.Delays != "" || q.settings.DeadLetters)
 	for more := !q.expiry.suspended && !held; more; {
 		if q.leaving > expireAhead {
-			return // their commit schedules the queue again
+			return // the queue is rescheduled when the pending removals commit
 		}
 		var due []queue.Item
 		due, more = q.due(now)
@@ -224,15 +225,15 @@ func (q *Queue) ExpireIfDue(it *queue.Item) bool {
 	return true
 }
 
-// futureEntries bounds the age of messages whose entry time is in the future, because the cluster time went back or an
-// older release stored them with a wrong clock. Such a message would hold up the expiry of all messages behind it. It is
-// at least as old as the time for which this leader has known it.
+// futureEntries estimates the age of messages whose enqueue time is in the future, which happens if the cluster time
+// went backward or an older release used a wrong clock. Such a message would block the expiry of all later messages,
+// so its age is measured from when this leader first saw it.
 type futureEntries struct {
-	below uint64    // the messages with lower numbers existed at seen
+	below uint64    // messages with lower numbers already existed at time f.seen
 	seen  time.Time // on the monotonic clock
 }
 
-// enqueuedAt returns the time from which the queue's TTL counts for a message. next is the queue's next number.
+// enqueuedAt returns the start time of the queue's TTL for a message. next is the queue's next sequence number.
 func (f *futureEntries) enqueuedAt(it *queue.Item, next uint64, now time.Time) time.Time {
 	if it.Seq >= f.below {
 		if !it.At.After(now) {

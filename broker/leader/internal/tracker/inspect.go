@@ -31,8 +31,8 @@ func (q *Queue) ready(sq *queue.Queue) uint64 {
 	return seqs.Minus(sq.Messages(), q.away(sq)+uint64(len(q.retries.until)))
 }
 
-// away counts the messages in the state that are unacknowledged or whose settlement is in flight. A settlement may
-// be applied before this goroutine is notified, so the state's own count of settled messages decides.
+// away counts the stored messages that are unacknowledged or being settled. It relies on the state machine's count
+// of settled messages, because a settlement may be applied before this goroutine is notified.
 func (q *Queue) away(sq *queue.Queue) uint64 {
 	settled := sq.NextSeq() - 1 - sq.Messages()
 	if q.leaving == 0 && q.pins == nil {
@@ -51,8 +51,8 @@ func (q *Queue) Usage(sq *queue.Queue) (unacked, bytes, delayed uint64) {
 	return q.away(sq), q.unackedBytes + q.leavingBytes, uint64(len(q.retries.until))
 }
 
-// Oldest returns when the oldest ready and the oldest unacknowledged message were published. In a priority queue,
-// if no ready message is found within scanLimit messages, it uses the next one to be delivered.
+// Oldest returns the publish times of the oldest ready and the oldest unacknowledged message. If a priority queue has
+// no ready message among the first scanLimit messages, Oldest uses the next message to be delivered instead.
 func (q *Queue) Oldest(sq *queue.Queue, scanLimit int, stream bool) (ready, unacked time.Time) {
 	if it, ok := q.oldestUnacked(sq, scanLimit); ok {
 		unacked = it.At
@@ -92,7 +92,7 @@ func (q *Queue) oldestUnacked(sq *queue.Queue, scanLimit int) (it queue.Item, ok
 // unackedSortLimit bounds the number of messages that UnackedAfter sorts.
 const unackedSortLimit = 8 << 10
 
-// UnackedAfter returns the lowest unacknowledged numbers above after, in order: all of them, or several thousand.
+// UnackedAfter returns the unacknowledged sequence numbers above the given one, in order, up to several thousand.
 func (q *Queue) UnackedAfter(after uint64) []uint64 {
 	list, below := make([]uint64, 0, min(len(q.unacked), unackedSortLimit)), uint64(math.MaxUint64)
 	for seq := range q.unacked {
@@ -132,7 +132,7 @@ func (q *Queue) ReadySet() ReadySet {
 	return r
 }
 
-// Has reports whether a message is ready. As in the queue's statistics, that includes one that waits for a delayed retry.
+// Has reports whether a message is ready. As in the queue's statistics, a delayed retry counts as ready.
 func (r *ReadySet) Has(it *queue.Item) bool {
 	if r.q.Taken(it.Seq) && !r.q.retries.waits(it.Seq) {
 		return false

@@ -58,8 +58,8 @@ func (q *Queue) overflows(sq *queue.Queue, fewer uint64) bool {
 		(s.MaxLengthBytes.Set && q.readyBytes(sq) > uint64(max(s.MaxLengthBytes.N, 0))))
 }
 
-// unackedReport is the last total of unacknowledged messages that was reported to the log. Only queues that reject
-// publishes on overflow report it: there, the state machine enforces the limit, which counts only ready messages.
+// unackedReport holds the unacknowledged totals last written to the log. Only reject-publish queues write them,
+// because their length limit is enforced by the state machine and counts only ready messages.
 type unackedReport struct {
 	known           bool
 	messages, bytes uint64
@@ -87,7 +87,7 @@ func (q *Queue) sizeIfLimited(ref queue.Ref) int {
 	return q.env.Store.BodySize(ref)
 }
 
-// readUnackedSizes reads the body sizes of the unacknowledged messages whose size was not needed before.
+// readUnackedSizes reads the body sizes that are still unknown for unacknowledged messages.
 func (q *Queue) readUnackedSizes() {
 	refs := make(map[uint64]queue.Ref)
 	q.env.Store.With(q.id, func(sq *queue.Queue) {

@@ -20,15 +20,15 @@ const markAhead = 4096
 type Mark struct {
 	reserved uint64
 	raising  bool
-	lowering int // the number of commands in flight
+	lowering int // number of in-flight commands that lower the mark
 
 	delivered  uint64 // the highest number that this or an earlier leader may have delivered
 	overtaken  uint64 // the highest number that was delivered out of order
-	seenBefore uint64 // all numbers up to this one get the flag, usually because of an earlier leader
+	seenBefore uint64 // messages up to this number are flagged as redelivered, usually due to an earlier leader
 
-	// The highest number that a consumer may have seen belongs to a settled or an unacknowledged message. It falls when
-	// messages that no client has seen become ready again. The unacknowledged numbers above seen are therefore kept in
-	// order and removed lazily, so a lookup is cheap however many messages are unacknowledged.
+	// These fields track the highest sequence number that a consumer may have seen, which belongs to a settled or an
+	// unacknowledged message. It decreases when unseen messages become ready again. To keep lookups cheap with many
+	// unacknowledged messages, their numbers greater than m.seen are kept sorted in m.above and removed lazily.
 	seen   uint64   // the highest number that a consumer has settled
 	above  []uint64 // ascending; some are no longer unacknowledged
 	behind uint64   // highestSeen at the start of this pass, or 0 if it is not needed
@@ -109,7 +109,7 @@ func (m *Mark) addUnacked(seq uint64, unacked unackedMap) {
 	}
 }
 
-// aboveKept is the capacity of above that is kept for reuse.
+// aboveKept is the capacity that Mark.above retains for reuse.
 const aboveKept = 1024
 
 // clearUnacked records that no message is unacknowledged.

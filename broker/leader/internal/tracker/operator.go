@@ -13,7 +13,7 @@ func (q *Queue) Delete(it queue.Item) {
 	q.discard(control.Deleted, it)
 }
 
-// BeginMove keeps a ready message from consumers while it is moved. This is not a delivery, so the mark is unaffected.
+// BeginMove hides a ready message from consumers during a move. This is not a delivery, so the mark is unaffected.
 func (q *Queue) BeginMove(it queue.Item, bytes int) {
 	if q.aside == nil {
 		q.aside = new(Holder)
@@ -24,8 +24,8 @@ func (q *Queue) BeginMove(it queue.Item, bytes int) {
 	q.aside.count++
 }
 
-// EndMove removes a message that has arrived in its target, or makes it ready again. It returns false if the message
-// was not being moved.
+// EndMove removes the message if it arrived at its target, and otherwise makes it ready again. It returns false if
+// the message was not being moved.
 func (q *Queue) EndMove(it queue.Item, arrived bool) bool {
 	h, ok := q.removeUnacked(q.aside, it.Seq)
 	switch {
@@ -53,7 +53,7 @@ func (q *Queue) EndReplace(originals []uint64, removed uint64) {
 	q.settled += removed
 }
 
-// Purge removes the ready, delayed and scheduled messages. done receives their number after the commit.
+// Purge removes the ready, delayed and scheduled messages. After the commit, it calls done with the number removed.
 func (q *Queue) Purge(done func(count uint64)) {
 	purge := queue.Purge{Queue: q.id, Keep: q.UnackedRanges()}
 	q.retries = retries{}
@@ -62,7 +62,7 @@ func (q *Queue) Purge(done func(count uint64)) {
 		purge.Through, scheduled = sq.NextSeq()-1, sq.Scheduled()
 	})
 	if scheduled > 0 {
-		purge.Through = math.MaxUint64 // a release may be ahead of this entry in the log
+		purge.Through = math.MaxUint64 // a release of scheduled messages may precede this entry in the log
 		all := []queue.Range{{First: 1, Last: math.MaxUint64}}
 		q.env.Batch.Submit(queue.DropScheduled{Queue: q.id, As: queue.DiscardedPurged, Ranges: all}, func(a queue.Answer) { scheduled = a.Count })
 	}

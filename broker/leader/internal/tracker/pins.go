@@ -6,9 +6,9 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// pins are the deliveries of one queue that transactions are settling. A pinned message stays unacknowledged until
-// its transaction ends, whatever happens to its consumer. It is therefore not redelivered, expired, dropped or
-// purged. Most queues have none, and their pins are nil.
+// pins tracks a queue's deliveries that are being settled by transactions. A pinned message stays unacknowledged
+// until its transaction ends, whatever happens to its consumer, so it is not redelivered, expired, dropped or
+// purged. Most queues have no pinned messages, and their pins field is nil.
 type pins struct {
 	// pending has a key for each pinned message. Its value is the outcome that applies if the transaction aborts,
 	// or 0 while the consumer still holds the message.
@@ -26,14 +26,14 @@ func (q *Queue) Pinned(seq uint64) bool {
 	return pinned
 }
 
-// postponeOutcome takes a pinned message from its holder, and keeps the outcome until the transaction ends.
+// postponeOutcome removes a pinned message from its holder, and defers outcome f until the transaction ends.
 func (q *Queue) postponeOutcome(by *Holder, seq uint64, f control.Fate) {
 	if q.Transfer(by, &q.pins.orphans, seq) {
 		q.pins.pending[seq] = f
 	}
 }
 
-// CheckHeld refuses a settlement unless the given edge still holds all its deliveries.
+// CheckHeld refuses a settlement unless the given edge still holds every delivery in the settlement.
 func (q *Queue) CheckHeld(t *queue.TxSettlement, from Edge) queue.TxRefusal {
 	for seq := range seqs.All(t.Ranges) {
 		switch h := q.unacked[seq]; {
@@ -53,7 +53,7 @@ func (q *Queue) needPins() *pins {
 	return q.pins
 }
 
-// Pin pins the deliveries of a settlement that has passed CheckHeld. It completes t with two facts that only the
+// Pin pins the deliveries of a settlement that has passed CheckHeld. It also fills in two things in t that only the
 // leader knows: the body sizes, and whether a requeue counts toward the delivery limit.
 func (q *Queue) Pin(t *queue.TxSettlement) {
 	if t.Outcome == queue.TxRequeue && q.CountsReturns() {
@@ -70,7 +70,7 @@ func (q *Queue) Pin(t *queue.TxSettlement) {
 	}
 }
 
-// PinPrepared pins the deliveries of a settlement that an earlier leader prepared. They are requeued if it aborts.
+// PinPrepared pins the deliveries of a settlement prepared by an earlier leader. A transaction abort requeues them.
 func (q *Queue) PinPrepared(t *queue.TxSettlement) {
 	for _, r := range t.Ranges {
 		q.Claim(&q.needPins().orphans, Span{First: r.First, Last: r.Last, Returned: t.Returned})
@@ -81,8 +81,8 @@ func (q *Queue) PinPrepared(t *queue.TxSettlement) {
 	q.host.UnackedChanged()
 }
 
-// Unpin ends the pins of a settlement. After an abort, each delivery stays with its consumer or gets its postponed
-// outcome. After a commit, finish is called as if the outcomes had come from a control batch.
+// Unpin unpins a settlement's deliveries. After an abort, each delivery stays with its consumer or gets its deferred
+// outcome. After a commit, the finish callback runs as if the outcomes had come from a control batch.
 func (q *Queue) Unpin(t *queue.TxSettlement, committed bool, finish func([]control.Settlement, []queue.Answer)) {
 	if q.pins == nil {
 		return

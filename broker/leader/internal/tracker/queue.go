@@ -38,7 +38,7 @@ type Host interface {
 type Observer interface {
 	// Claiming is called before a holder resumes a delivery. If it returns false, the message stays ready.
 	Claiming(by *Holder, it queue.Item) bool
-	// Returning is called when a holder gives a message back, before that is committed.
+	// Returning is called when a holder requeues a message, before the requeue is committed.
 	Returning(seq uint64)
 	// Released is called after Returning if the requeue needs no commit, because no client has seen the message.
 	Released(seq uint64)
@@ -62,10 +62,10 @@ type Queue struct {
 	env        *Env
 	host       Host
 	observer   Observer
-	outOfOrder bool // the observer passes over ready messages
+	outOfOrder bool // the observer may skip ready messages
 	id         queue.ID
 	settings   *queue.Settings
-	next       uint64 // lower numbers were applied at the last Sync
+	next       uint64 // the queue's next sequence number as of the last Sync
 
 	readyIndex
 	deliveries
@@ -75,8 +75,8 @@ type Queue struct {
 	head    head
 }
 
-// New starts tracking sq. Earlier leaders may have delivered the numbers up to seenBefore. The caller keeps settings
-// up to date, and must call Sync and Observe first.
+// New starts tracking sq. Earlier leaders may have delivered messages up to seenBefore. The caller must keep settings
+// up to date, and call Sync and Observe before any other method.
 func New(env *Env, host Host, sq *queue.Queue, settings *queue.Settings, seenBefore uint64) *Queue {
 	q := &Queue{env: env, host: host, id: sq.ID(), settings: settings, Mark: Mark{delivered: seenBefore, seenBefore: seenBefore}}
 	q.unacked, q.gone = make(map[uint64]unackedMessage), make(map[uint64]bool)
@@ -85,10 +85,10 @@ func New(env *Env, host Host, sq *queue.Queue, settings *queue.Settings, seenBef
 	return q
 }
 
-// Observe replaces the observer. outOfOrder says whether it uses DeliverOutOfOrder.
+// Observe replaces the observer. outOfOrder is true if the new observer uses DeliverOutOfOrder.
 func (q *Queue) Observe(o Observer, outOfOrder bool) {
 	if outOfOrder && !q.outOfOrder {
-		q.IndexLeaving() // its scan starts below the cursor
+		q.IndexLeaving() // the observer's scan starts below the cursor
 	}
 	q.observer, q.outOfOrder = o, outOfOrder
 }

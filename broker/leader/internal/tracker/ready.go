@@ -9,9 +9,9 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// readyIndex orders the ready messages. Each of them is either above cursor or in heap. Without priorities, the heap
-// holds only requeued messages, so a backlog costs no memory. With priorities, admit moves every message into it.
-// Entries of taken and removed messages are dropped when they are reached.
+// readyIndex orders the ready messages. Each is either above the cursor or in the heap. Without priorities, the heap
+// holds only requeued messages, so a backlog costs no memory. With priorities, Queue.admit adds every message to the
+// heap. Entries for taken and removed messages are discarded lazily.
 type readyIndex struct {
 	cursor        uint64
 	heap          seqs.Heap[Key]
@@ -46,12 +46,12 @@ func (q *Queue) Order(seq uint64, priority uint8) Key {
 // HasPriorities reports whether ready messages are currently ordered by priority.
 func (q *Queue) HasPriorities() bool { return q.hasPriorities }
 
-// rankedAtOnce is the longest backlog that is sorted because one message with a priority has arrived.
+// rankedAtOnce is the maximum backlog to sort by priority when the first prioritized message arrives.
 const rankedAtOnce = 1 << 20
 
 // needsPriorities reports whether messages must be ordered by priority. Every quorum queue supports priorities, but
-// sorting costs memory and time per message. It therefore starts with the first message that has a priority, and ends
-// when the sorted messages are gone. A long backlog without priorities is first delivered in FIFO order.
+// sorting costs memory and time, so it is enabled only when a prioritized message arrives, and disabled once the
+// sorted messages are gone. A long backlog of messages without priorities is first delivered in FIFO order.
 func (q *Queue) needsPriorities(sq *queue.Queue) bool {
 	switch {
 	case q.settings.MaxPriority == 0 || !q.settings.Quorum:
@@ -143,7 +143,7 @@ func (q *Queue) take(it queue.Item) {
 		q.cursor = it.Seq
 		return
 	}
-	for len(q.heap) > 0 && q.heap[0].Seq() == it.Seq { // it is in the heap twice if it was claimed and then requeued
+	for len(q.heap) > 0 && q.heap[0].Seq() == it.Seq { // a message that was claimed and then requeued is in the heap twice
 		q.heap.Pop()
 	}
 }
@@ -157,8 +157,8 @@ type search struct {
 	run     func(*queue.Queue) // the search.in method, bound once to avoid allocations
 }
 
-// TakeNext finds the next ready message, and expires the overdue ones before it. If the mark covers the message, it is
-// removed from the index, and the caller must pass it to Deliver or PutBack.
+// TakeNext finds the next ready message, expiring overdue messages along the way. If the message is covered by the
+// mark, TakeNext removes it from the index, and the caller must pass it to Deliver or PutBack.
 func (q *Queue) TakeNext() (queue.Item, bool) {
 	f := &q.env.search
 	if f.run == nil {
@@ -228,7 +228,7 @@ func (q *Queue) Backlog() uint64 { return seqs.Minus(q.next, q.cursor+1) + uint6
 // SpareEntries is how many obsolete entries an index of ready messages may have, in addition to one per message.
 const SpareEntries = 1024
 
-// TrimReady removes the messages that were taken out of order from q.heap, where nothing else may ever reach them.
+// TrimReady removes from q.heap the messages that were taken out of order, which might otherwise stay there forever.
 func (q *Queue) TrimReady() {
 	if len(q.heap) == 0 {
 		return

@@ -15,8 +15,8 @@ type head struct {
 	trimming bool // a Purge of the head is in flight
 }
 
-// EnforceRetention removes the oldest segment of a stream if the remainder still reaches the size limit, or if all its
-// messages exceed the maximum age. At least one log entry always remains.
+// EnforceRetention removes a stream's oldest segment if the stream would still be at its size limit without it, or
+// if every message in the segment exceeds the maximum age. At least one log entry always remains.
 func (q *Queue) EnforceRetention() {
 	s := q.settings
 	if q.head.trimming || (!s.MaxLengthBytes.Set && !s.MaxAge.Set) {

@@ -8,8 +8,8 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// retries are the requeued messages that wait before they are ready again. The log does not record when a delay began,
-// so a new leader counts it from its own start. A retry can therefore be late, but never early.
+// retries tracks requeued messages during their retry delay. The log does not record when a delay began, so a new
+// leader restarts the delay when it takes over. A retry can therefore be late, but never early.
 type retries struct {
 	until map[uint64]int64 // maps sequence numbers to due times in Unix nanoseconds
 	due   seqs.Heap[retry] // ordered by due time; may contain stale entries
@@ -71,8 +71,8 @@ func (q *Queue) postpone(ranges []queue.Range) {
 	}
 }
 
-// Postponed delays a message that an earlier leader requeued, unless its delay is over, and reports whether it did. See
-// also holdOverdue.
+// Postponed applies any remaining retry delay to a message that an earlier leader requeued. It reports whether the
+// message was delayed. See also holdOverdue.
 func (q *Queue) Postponed(it *queue.Item) bool {
 	if q.expiry.suspended && q.holdOverdue(it) {
 		return true

@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// settlements accounts for the leaving messages of a queue.
+// settlements tracks a queue's leaving messages: those whose outcome is decided but not yet known to be applied.
 type settlements struct {
 	// gone indexes the leaving messages that could otherwise be taken again. The value is true for a requeue.
 	// Plain acknowledgements below the cursor are omitted for speed, until IndexLeaving adds them.
@@ -17,14 +17,14 @@ type settlements struct {
 	leaving      int
 	leavingBytes uint64 // the sum of the known body sizes
 	returning    int    // the requeues among the leaving messages
-	ended        uint64 // the removals that this leader has decided since the count was reset; see away
-	settled      uint64 // the state's count of removed messages, without those in ended
+	ended        uint64 // removals started by this leader since the last reset; see Queue.away
+	settled      uint64 // the state machine's count of removed messages, excluding q.ended
 }
 
-// Leaving reports whether any settlement is not known to be applied.
+// Leaving reports whether any settlement is in flight.
 func (q *Queue) Leaving() bool { return q.leaving > 0 }
 
-// Returning reports whether any requeue is not known to be applied.
+// Returning reports whether any requeue is in flight.
 func (q *Queue) Returning() bool { return q.returning > 0 }
 
 // IsReturning reports whether seq has a requeue in flight.
@@ -76,7 +76,7 @@ func (q *Queue) SettleAll(by *Holder, f control.Fate) {
 	}
 }
 
-// CountsReturns reports whether every return counts as a failed delivery in q.
+// CountsReturns reports whether every requeue counts as a failed delivery in q.
 func (q *Queue) CountsReturns() bool {
 	return q.settings.Counting == queue.CountReturns || (q.settings.Counting == queue.CountByDefault && q.env.CountReturns)
 }
@@ -119,9 +119,9 @@ func (q *Queue) Committed(s *control.Settlement, applied uint64) {
 	q.env.Away.Add(-int64(s.Count))
 	q.leavingBytes -= s.Bytes
 	if missing := uint64(s.Count) - applied; s.Fate.Returns() {
-		q.settled += missing // they reached the delivery limit
+		q.settled += missing // these messages reached the delivery limit
 	} else {
-		q.ended -= min(missing, q.ended) // they were already removed
+		q.ended -= min(missing, q.ended) // these messages were already removed
 	}
 	if len(q.gone) > 0 {
 		q.gonePeak = max(q.gonePeak, len(q.gone))
@@ -145,7 +145,7 @@ func (q *Queue) Committed(s *control.Settlement, applied uint64) {
 	}
 }
 
-// IndexLeaving makes Taken report every leaving message. Call it before taking messages below the cursor.
+// IndexLeaving makes Taken return true for every leaving message. Call it before taking messages below the cursor.
 func (q *Queue) IndexLeaving() {
 	if q.leaving == 0 {
 		return

@@ -11,11 +11,11 @@ import (
 // SuspendExpiry keeps messages from expiring until ResumeExpiry, because the settings may be outdated.
 func (q *Queue) SuspendExpiry() { q.expiry.suspended = true }
 
-// untilVerified is the time in retries.until of a message that waits for the settings to be verified.
+// untilVerified is a sentinel due time in retries.until for messages held until the settings are verified.
 const untilVerified = math.MaxInt64
 
-// holdOverdue sets a message aside if it has passed a TTL that is not verified yet, and reports whether it did.
-// Such a message may neither be delivered nor expire.
+// holdOverdue holds back a message whose TTL has passed according to settings that are not yet verified, and reports
+// whether it did. Such a message must be neither delivered nor expired.
 func (q *Queue) holdOverdue(it *queue.Item) bool {
 	if it.Deadline.IsZero() || !q.hasTTL() || !q.expiry.overdue(it.Seq, it.Deadline.UnixNano(), q.env.Now().UnixNano(), true) {
 		return false

@@ -9,13 +9,13 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Edge is a leader.EdgeID.
+// Edge mirrors leader.EdgeID.
 type Edge struct {
 	Node  string
 	Epoch uint64
 }
 
-// Holder is an owner of unacknowledged messages, usually a subscription. Its address is its identity.
+// Holder is an owner of unacknowledged messages, usually a subscription. Holders are compared by pointer.
 type Holder struct {
 	Tag   string // the consumer tag
 	Edge  Edge
@@ -25,7 +25,7 @@ type Holder struct {
 // Unacked returns the number of messages that h holds.
 func (h *Holder) Unacked() int { return h.count }
 
-// Span is a leader.Span.
+// Span mirrors leader.Span.
 type Span struct {
 	First, Last uint64
 	Returned    uint32
@@ -62,8 +62,8 @@ func (q *Queue) Deliver(to *Holder, it *queue.Item, bytes int, noAck bool) bool 
 	} else {
 		q.addUnacked(it.Seq, unackedMessage{holder: to, bytes: bytes, returned: it.Returned, priority: it.Priority})
 	}
-	// First deliveries must be in queue order. A message that was lost in transit is therefore also flagged if later
-	// ones have been delivered since.
+	// First deliveries must be in queue order. So a message that was lost in transit is also flagged as redelivered
+	// if later messages have been delivered since.
 	return m.Redelivered(it) || (it.Seq < m.behind && it.Seq > m.overtaken)
 }
 
@@ -83,7 +83,7 @@ func (q *Queue) DeliverOutOfOrder(to *Holder, it *queue.Item, bytes int, noAck b
 // delivered to another holder since.
 func (q *Queue) Claim(by *Holder, span Span) {
 	for _, it := range q.env.Store.Live(q.id, []queue.Range{{First: span.First, Last: span.Last}}) {
-		if it.Returned > span.Returned || q.Taken(it.Seq) { // the count is lower if the group has lost the end of its log
+		if it.Returned > span.Returned || q.Taken(it.Seq) { // it.Returned can be lower if the group lost the tail of its log
 			continue
 		}
 		if q.observer.Claiming(by, it) {
@@ -92,7 +92,7 @@ func (q *Queue) Claim(by *Holder, span Span) {
 	}
 }
 
-// Transfer moves a message to another holder. It returns false if from does not hold it.
+// Transfer moves a message from one holder to another. It returns false if the first does not hold the message.
 func (q *Queue) Transfer(from, to *Holder, seq uint64) bool {
 	h, ok := q.removeUnacked(from, seq)
 	if ok {

@@ -1,5 +1,5 @@
-// Package txn runs the steps of transactions in one queue group's log.
+// Package txn runs transaction steps in one queue group's log.
 //
-// The log decides every outcome. The Manager orders the steps of each transaction, pins the deliveries that it
-// settles, and finishes the transactions of failed coordinators. It runs on the engine's goroutine.
+// The log decides every outcome. The Manager orders each transaction's steps, pins the deliveries being settled,
+// and finishes the transactions of failed coordinators. The Manager runs on the engine's goroutine.
 package txn

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-// Request is a leader.TxRequest.
+// Request mirrors leader.TxRequest.
 type Request struct {
 	Command  queue.Tx
 	Messages []byte
@@ -30,7 +30,7 @@ type Host interface {
 	Transact(ctx context.Context, step queue.Tx) error
 }
 
-// Peers is leader.TxPeers.
+// Peers mirrors leader.TxPeers.
 type Peers interface {
 	Resolve(ctx context.Context, primary queue.TxTarget, id queue.TxID) (committed bool, err error)
 	Finish(ctx context.Context, participant queue.TxTarget, id queue.TxID) error
@@ -53,7 +53,7 @@ type Manager struct {
 	Host  Host
 	Peers Peers // nil disables recovery
 
-	// parts are the parts that are prepared, or whose TxCommit or TxPrepare is in flight.
+	// parts holds the transaction parts that are prepared or have a TxCommit or TxPrepare in flight.
 	parts map[queue.TxID]*part
 	// queued has a key for each transaction with a step in flight. Its value lists the steps that follow.
 	queued map[queue.TxID][]func()
@@ -61,7 +61,7 @@ type Manager struct {
 	recovery recovery
 }
 
-// part is a part of a transaction whose deliveries are pinned.
+// part is this log's share of a transaction. Its deliveries are pinned.
 type part struct {
 	settlements []queue.TxSettlement
 	queues      []*tracker.Queue // one for each settlement; nil if the queue is deleted
@@ -75,8 +75,8 @@ func (m *Manager) KeepPrepared(id queue.TxID) {
 	}
 }
 
-// Step proposes a step, after the transaction's earlier steps. Every result comes from the log, even a refusal
-// that the engine decides: it may be a deposed leader, and its successor may have committed the transaction.
+// Step proposes a step after the transaction's earlier steps. Every result goes through the log, even a refusal by
+// the engine, because this leader may have been deposed and its successor may have committed the transaction.
 func (m *Manager) Step(r Request, done func(queue.TxResult, error)) {
 	id := r.Command.ID
 	if steps, busy := m.queued[id]; busy {
@@ -127,7 +127,7 @@ func (m *Manager) entry(r Request) ([]byte, error) {
 		c.Step, c.Peers, c.Settlements = queue.TxAbort, nil, nil
 		return queue.EncodeCommands(c), nil
 	}
-	c.Settlements = slices.Clone(c.Settlements) // Pin completes them
+	c.Settlements = slices.Clone(c.Settlements) // Pin modifies the settlements
 	m.addPart(c.ID, c.Settlements, (*tracker.Queue).Pin)
 	return queue.EncodeMixed(r.Messages, c), nil
 }

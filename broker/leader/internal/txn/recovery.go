@@ -28,7 +28,7 @@ const (
 type recovery struct {
 	ctx     context.Context // ends with the engine
 	timer   loop.Timer
-	running map[queue.TxID]struct{}  // the transactions that a call is working on
+	running map[queue.TxID]struct{}  // transactions whose recovery is in progress
 	decided map[queue.TxID]time.Time // when each decision was first seen
 	swept   time.Time
 	seen    map[queue.Session]queue.Range // the transaction results present at the last forgetOldResults
@@ -47,7 +47,7 @@ func (m *Manager) Start(ctx context.Context) {
 	m.check()
 }
 
-// watch schedules check.
+// watch schedules a call to m.check.
 func (m *Manager) watch() {
 	m.Loop.By(&m.recovery.timer, time.Now().Add(txCheckInterval))
 }
@@ -90,8 +90,8 @@ func (m *Manager) check() {
 	}
 }
 
-// recoverTx calls other logs on a new goroutine, and applies the resulting step to this one. If that fails, a later
-// check starts it again.
+// recoverTx contacts the other logs on a new goroutine, and applies the resulting step to the local log. On failure,
+// a later check retries the recovery.
 func (m *Manager) recoverTx(id queue.TxID, call func(context.Context) (queue.Tx, error)) {
 	r := &m.recovery
 	if _, running := r.running[id]; running || m.Peers == nil {
@@ -110,7 +110,7 @@ func (m *Manager) recoverTx(id queue.TxID, call func(context.Context) (queue.Tx,
 	})
 }
 
-// resolve returns the step that ends a prepared part, according to its primary.
+// resolve asks the primary for a prepared part's outcome, and returns the step that applies that outcome.
 func (m *Manager) resolve(ctx context.Context, p *queue.PreparedPart) (queue.Tx, error) {
 	committed, err := m.Peers.Resolve(ctx, p.Primary, p.ID)
 	if committed {
@@ -119,7 +119,7 @@ func (m *Manager) resolve(ctx context.Context, p *queue.PreparedPart) (queue.Tx,
 	return queue.Tx{Step: queue.TxAbort, ID: p.ID, Refusal: queue.TxRefusal{Reason: queue.TxTimedOut}}, err
 }
 
-// finish makes all participants apply a decision, and returns the step that drops it.
+// finish makes all participants apply a decision, and returns the step that deletes the decision record.
 func (m *Manager) finish(ctx context.Context, id queue.TxID, participants []queue.TxTarget) (_ queue.Tx, err error) {
 	for _, participant := range participants {
 		err = errors.Join(err, m.Peers.Finish(ctx, participant, id))
@@ -127,8 +127,8 @@ func (m *Manager) finish(ctx context.Context, id queue.TxID, participants []queu
 	return queue.Tx{Step: queue.TxForget, ID: id, Finished: []uint64{id.Number}}, err
 }
 
-// forgetOldResults drops the results that were already there at its previous call. A running coordinator does that
-// itself with each step, except for its last transactions.
+// forgetOldResults deletes the transaction results that already existed at the previous call. A running coordinator
+// deletes its own old results with each step, but leaves those of its most recent transactions.
 func (m *Manager) forgetOldResults(records map[queue.Session]queue.Range) {
 	r := &m.recovery
 	for coordinator, old := range r.seen {

@@ -35,7 +35,7 @@ func (s *Attempts) Routes() []api.Route {
 
 // attemptsJSON counts the login attempts on a node.
 type attemptsJSON struct {
-	RemoteAddress *string `json:"remote_address,omitempty"` // set, like Username, only in the list by source
+	RemoteAddress *string `json:"remote_address,omitempty"` // this and Username are set only when listing by source
 	Username      *string `json:"username,omitempty"`
 	Protocol      string  `json:"protocol"`
 	Attempts      uint64  `json:"auth_attempts"`

@@ -77,10 +77,10 @@ type TopicPermissionJSON struct {
 	Read     string `json:"read"`
 }
 
-// Names returns the fields that the name parameter searches.
+// Names returns the fields matched by the "name" query parameter.
 func (x *PermissionJSON) Names() []string { return []string{x.VHost, x.User} }
 
-// Names returns the fields that the name parameter searches.
+// Names returns the fields matched by the "name" query parameter.
 func (x *TopicPermissionJSON) Names() []string { return []string{x.VHost, x.User, x.Exchange} }
 
 // List returns the permissions that match the path's virtual host and user.

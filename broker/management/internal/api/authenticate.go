@@ -12,7 +12,7 @@ import (
 
 const realm = `Basic realm="RabbitMQ Management"`
 
-// Authenticate returns the caller of a request, who must have a tag of the HTTP API. It may set response headers.
+// Authenticate returns a request's caller, who must have a user tag that grants API access. It may set response headers.
 func (s *Gate) Authenticate(w http.ResponseWriter, r *http.Request) (*Caller, error) {
 	if _, _, given := credentials(r); !given {
 		w.Header().Set("WWW-Authenticate", realm)
@@ -53,14 +53,14 @@ func (s *Gate) Identify(r *http.Request) (*Caller, error) {
 	return &Caller{From: r.RemoteAddr, Identity: id, Tags: id.Tags()}, nil
 }
 
-// CountAttempt counts a request with credentials as a login attempt. As in RabbitMQ, an unauthorized one is a failure.
+// CountAttempt counts a request with credentials as a login attempt. As in RabbitMQ, unauthorized requests count as failed.
 func (s *Gate) CountAttempt(r *http.Request, ok bool) {
 	if user, _, given := credentials(r); given {
 		s.Counters.Count(httpProtocol, peer(r), user, ok)
 	}
 }
 
-// credentials parses the Authorization header. A bearer token is returned as the password of an empty user.
+// credentials parses the Authorization header. A bearer token is returned as the password, with an empty user name.
 func credentials(r *http.Request) (user, password string, given bool) {
 	if user, password, given = r.BasicAuth(); given {
 		return user, password, true

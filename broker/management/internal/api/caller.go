@@ -27,18 +27,18 @@ type Caller struct {
 	Operator bool
 	// configured marks changes made by the node's configuration. It implies Operator.
 	configured bool
-	// Watching marks the polls of an event stream. They are not counted as logins, and Refuse does not log them.
+	// Watching is set on an event stream's polling requests. They do not count as logins, and Refuse does not log them.
 	Watching bool
 }
 
-// ConfigurationCaller returns the caller for changes by the configuration. from names the node or a file.
+// ConfigurationCaller returns the Caller for changes made by the node's configuration. The argument is a node or file name.
 func ConfigurationCaller(from string) *Caller {
 	return &Caller{Operator: true, configured: true, From: from}
 }
 
 type callerKey struct{}
 
-// WithCaller returns a context that carries c, also as the actor of broker events.
+// WithCaller returns a context that carries c and attributes broker events to c.
 func WithCaller(ctx context.Context, c *Caller) context.Context {
 	actor := c.User()
 	if c.Operator && !c.configured {
@@ -113,7 +113,7 @@ func (c *Caller) CanActOn(user, method string) bool {
 	return method != http.MethodDelete && c.CanMonitor()
 }
 
-// CheckAccess checks one permission for a route that is not an operation of the core.
+// CheckAccess checks one permission, for routes that do not go through package core.
 func CheckAccess(r *http.Request, a auth.Access, on auth.Resource) error {
 	return CheckInVHost(r, on.VHost, func(id *auth.Identity) error { return id.CheckAccess(a, on) })
 }

@@ -17,10 +17,10 @@ type Definitions interface {
 	Current(ctx context.Context) error
 }
 
-// Catalog looks up the objects that a request names.
+// Catalog looks up the objects that a request refers to.
 type Catalog struct{ Definitions }
 
-// NodeSet names this node and all nodes of the cluster. See management.Nodes.
+// NodeSet provides the names of the local node and of all cluster nodes. See management.Nodes.
 type NodeSet interface {
 	Self() string
 	Names() []string
@@ -45,15 +45,15 @@ func (s Catalog) Exists(p Params, findUser func(string) (auth.User, bool)) bool 
 	return true
 }
 
-// InScope reports whether vhost and user match the path, where it names them.
+// InScope reports whether vhost and user match the path parameters. An absent parameter matches anything.
 func InScope(p Params, vhost, user string) bool {
 	v, oneVHost := p["vhost"]
 	u, oneUser := p["user"]
 	return (!oneVHost || v == vhost) && (!oneUser || u == user)
 }
 
-// Visible returns the virtual hosts that a list covers: the one in the path, which the Gate has checked, or else all
-// that the caller may access.
+// Visible returns the virtual hosts to include in a listing. If the path has a virtual host, which the Gate has already
+// authorized, it returns only that one. Otherwise it returns all virtual hosts that the caller may access.
 func (s Catalog) Visible(ctx context.Context, p Params) (vhosts []string) {
 	if vhost, one := p["vhost"]; one {
 		return []string{vhost}
@@ -67,7 +67,7 @@ func (s Catalog) VHosts(which func(vhost string) bool) (names []string) {
 	return slices.DeleteFunc(names, func(name string) bool { return !which(name) })
 }
 
-// FindQueue returns the queue in the path. Hidden queues and reply queues are not found.
+// FindQueue returns the queue named in the path. It treats hidden queues and reply queues as missing.
 func (s Catalog) FindQueue(p Params) (q topology.Queue, err error) {
 	err = ErrMissing
 	s.View(func(t *topology.Topology) {

@@ -39,7 +39,7 @@ type MemberProblem struct {
 	Reason [2]string `json:"reason"`
 }
 
-// BadField returns a 400 for a field of the request body. which is the field's name or value.
+// BadField returns a 400 error for a field of the request body. The second argument is the field's name or value.
 func BadField(what, which string) error {
 	return &Error{Status: http.StatusBadRequest, Body: MemberProblem{"bad_request", [2]string{what, which}}}
 }
@@ -70,7 +70,7 @@ func NotAuthorized(reason string) *Error {
 	return NewError(http.StatusUnauthorized, "not_authorised", reason)
 }
 
-// Refuse returns a 401 that is logged, unless the caller is an event stream.
+// Refuse returns a 401 error. The denial is logged unless the request comes from an event stream.
 func Refuse(c *Caller, reason string) error {
 	e := NotAuthorized(reason)
 	if !c.Watching {

@@ -13,7 +13,7 @@ import (
 // Fields are looked up by their JSON names through reflection, so that a long list need not be encoded to read a
 // column.
 
-// Field locates the struct field behind a JSON name.
+// Field identifies the struct field that corresponds to a JSON name.
 type Field struct {
 	Index     []int
 	omitEmpty bool

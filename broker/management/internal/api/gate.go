@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/auth"
 )
 
-// Gate routes requests. It authenticates the caller and enforces a route's declaration before the handler runs.
+// Gate routes requests. Before running a handler, it authenticates the caller and enforces the Route's requirements.
 type Gate struct {
 	Defs           Catalog
 	MetadataLoaded func() bool
@@ -61,7 +61,7 @@ func (s *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// Require wraps a handler outside the API so that it requires a tag.
+// Require wraps a non-API handler so that callers need the given user tag.
 func (s *Gate) Require(tag Tag, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r, err := s.admit(&Route{Tag: tag}, w, r, nil)
@@ -138,7 +138,7 @@ func (s *Gate) admit(x *Route, w http.ResponseWriter, r *http.Request, p Params)
 		}
 		r = r.WithContext(WithCaller(r.Context(), c))
 	}
-	invalid := s.checkNames(r, c, p) // first, because it may resolve the names that permissions depend on
+	invalid := s.checkNames(r, c, p) // runs first, because it may rewrite names used in permission checks
 	refusal := x.refusal(s.Defs, c, r.Method, p)
 	if login {
 		s.CountAttempt(r, refusal == "")

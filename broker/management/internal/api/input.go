@@ -17,11 +17,11 @@ import (
 	"github.com/warrenmq/warren/broker/policy"
 )
 
-// harmlessParameters select nothing. Some clients add them to every request.
+// harmlessParameters do not affect which objects a request acts on. Some clients add them to every request.
 var harmlessParameters = strings.Fields("columns sort sort_reverse disable_stats enable_queue_totals auth _ " + Sampling)
 
-// checkInput refuses a request that the handler would misread. A route that changes something accepts only the
-// parameters that it declares. In the returned request, only a parameter of the kind array has more than one value.
+// checkInput rejects a request that the handler would misinterpret. Mutating routes accept only their declared parameters. In
+// the returned request, only array parameters can have multiple values.
 func (x *Endpoint) checkInput(rt *router, r *http.Request) (*http.Request, error) {
 	query, reason := x.readQuery(r.URL.RawQuery)
 	reason = cmp.Or(checkLastSegment(rt, r), reason)
@@ -72,8 +72,8 @@ func (x *Endpoint) readQuery(raw string) (query url.Values, reason string) {
 	return query, ""
 }
 
-// readParameter returns a value in its standard spelling. Lists accept unknown and empty parameters, which
-// RabbitMQ's tools send. The list of messages is an exception, because it previews what a filter would delete.
+// readParameter returns a parameter value in canonical form. List routes accept unknown and empty parameters, because
+// RabbitMQ's tools send them. The route that lists messages does not, because it previews what a filter would delete.
 func (x *Endpoint) readParameter(name, value string) (standard, reason string) {
 	if (x.Method == get && x.Query != Browsing) || x.Tag == LoggingIn || slices.Contains(harmlessParameters, name) {
 		return value, ""
@@ -94,12 +94,12 @@ func (x *Endpoint) readParameter(name, value string) (standard, reason string) {
 	return value, ""
 }
 
-// narrowingFields restrict the scope of an operation. RabbitMQ's routes ignore other unknown fields, which its UI
-// sends.
+// narrowingFields are body fields that restrict an operation's scope. RabbitMQ-compatible routes ignore all other unknown
+// fields, because RabbitMQ's management UI sends some.
 var narrowingFields = []string{"dry_run", "dry-run", "dryRun", "filter", "numbers"}
 
-// checkBody checks the body of a DELETE, or one that selects what to act on. It leaves the body for the
-// handler to read, which also reports invalid JSON and missing fields.
+// checkBody validates the body of a DELETE, or a body that selects the objects to act on. The handler can still read the
+// body, and is responsible for reporting invalid JSON and missing fields.
 func (x *Endpoint) checkBody(r *http.Request) (reason string) {
 	if !x.Selects && x.Method != del {
 		return ""
@@ -144,8 +144,8 @@ func (x *Endpoint) checkFields(f spec.Object) (reason string) {
 	return ""
 }
 
-// checkUniqueFields reads one JSON value and refuses repeated fields, of which decoding keeps only the last.
-// The value must have been parsed before, which bounds its depth.
+// checkUniqueFields reads one JSON value and rejects duplicate fields, since decoding would keep only the last. The caller
+// must already have parsed the value, so that its nesting depth is bounded.
 func checkUniqueFields(d *json.Decoder) error {
 	first, err := d.Token()
 	if _, nested := first.(json.Delim); !nested {

@@ -32,13 +32,13 @@ type PageJSON struct {
 	TotalCount    int   `json:"total_count"`
 }
 
-// ReplyList responds with a list. It applies the query parameters columns, sort and sort_reverse. With page, it also
-// applies name, use_regex and page_size.
+// ReplyList responds with a list, applying the query parameters "columns", "sort" and "sort_reverse". If "page" is present,
+// it also applies "name", "use_regex" and "page_size".
 func ReplyList[T any](w http.ResponseWriter, r *http.Request, list []T) error {
 	return ReplyListBy(w, r, namesOf[T], list)
 }
 
-// ReplyListBy is like ReplyList, with a function that returns the names that the name parameter searches.
+// ReplyListBy is like ReplyList, but calls names to get the strings matched by the "name" query parameter.
 func ReplyListBy[T any](w http.ResponseWriter, r *http.Request, names func(*T) []string, list []T) error {
 	q := r.URL.Query()
 	paged, total := q.Get("page") != "", len(list)
@@ -69,7 +69,7 @@ func ReplyListBy[T any](w http.ResponseWriter, r *http.Request, names func(*T) [
 	return ReplyPage(w, r, p, PageItems(list, p, reverse))
 }
 
-// namesOf returns the values of an item that the name parameter searches.
+// namesOf returns the item's fields that are matched by the "name" query parameter.
 func namesOf[T any](one *T) []string {
 	if o, ok := any(one).(interface{ Names() []string }); ok {
 		return o.Names()
@@ -101,9 +101,9 @@ func SortedByKeys[T, K any](list []T, keys []K, compare func(a, b K) int) []T {
 	return in
 }
 
-// NameFilter returns a case-insensitive matcher for a substring or regular expression, or nil if name is empty. An
-// expression can be slow, so it matches nothing once ctx has ended. Do not call the matcher within a View, where it
-// would block changes to the definitions.
+// NameFilter returns a case-insensitive matcher for a substring or regular expression, or nil if name is empty. Regular
+// expressions can be slow, so they stop matching once ctx is done. Do not call the matcher inside View, where it would block
+// changes to the definitions.
 func NameFilter(ctx context.Context, name string, expression bool) (func(string) bool, error) {
 	if name == "" {
 		return nil, nil
@@ -122,7 +122,7 @@ func NameFilter(ctx context.Context, name string, expression bool) (func(string)
 	return func(s string) bool { return ctx.Err() == nil && p.Match(s) }, nil
 }
 
-// PageOf parses the paging parameters for a list that has n items after filtering, and total before.
+// PageOf parses the paging parameters. The list's length is total before filtering and n after.
 func PageOf(q url.Values, n, total int) (PageJSON, error) {
 	page, err := strconv.Atoi(q.Get("page"))
 	size := defaultPageSize

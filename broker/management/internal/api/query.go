@@ -60,7 +60,8 @@ var QueryParameters = map[string]parameter{
 	"text":        {"string", "Returns only messages whose payload contains this text, or audit events that contain it."},
 }
 
-// QueryNumber parses an integer parameter from 0 to most, with a default. The second result says why it is invalid.
+// QueryNumber parses an integer parameter in the range [0, most], or returns fallback if the parameter is absent. If the
+// value is invalid, the second result gives the reason.
 func QueryNumber(query url.Values, name string, fallback, most uint64) (uint64, string) {
 	if !query.Has(name) {
 		return fallback, ""

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// A node that was frozen or partitioned has stale users and definitions, and may reconnect shortly before it catches
-// up. In that window, a revoked administrator must not be able to create another one.
+// A node that was frozen or partitioned has stale users and definitions, and may reconnect shortly before it catches up. In
+// that window, an administrator whose access was revoked must not be able to create a new administrator.
 
 // changesDefinitions reports whether a route needs a majority of the cluster. Every mutating route does, except those
 // for nodes, clients and messages, which operators need most when there is no majority.
@@ -27,12 +27,12 @@ func changesDefinitions(method, pattern string) bool {
 // exportPaths are the routes that export definitions.
 var exportPaths = []string{"/api/definitions", "/api/definitions/{vhost}", "/api/all-configuration"}
 
-// CatchUpTime limits a read barrier. After it, the node is assumed to have no majority.
+// CatchUpTime is the timeout of a read barrier. If it expires, the node assumes that no majority is reachable.
 const CatchUpTime = 4 * time.Second
 
-// readBarrier waits until this node has caught up, if the endpoint changes or exports definitions, and then authorizes
-// the caller again. That does not count as another login attempt. Without a majority, a change fails and an export
-// uses the node's local copy.
+// readBarrier applies to endpoints that change or export definitions. It waits for this node to catch up, and then authorizes
+// the caller again without counting another login attempt. If no majority is reachable, a change fails and an export uses the
+// node's local copy.
 func (s *Gate) readBarrier(e *Endpoint, w http.ResponseWriter, r *http.Request, p Params) (*http.Request, error) {
 	c := CallerOf(r.Context())
 	exports := e.Method == get && slices.Contains(exportPaths, e.Pattern)

@@ -46,14 +46,14 @@ func Done(w http.ResponseWriter, created bool) error {
 	return nil
 }
 
-// Reply responds with 200 and a JSON body. Like Done, it returns nil, so that a handler can end with it.
+// Reply responds with 200 and a JSON body. Like Done, it always returns nil, so handlers can write "return Reply(...)".
 func Reply(w http.ResponseWriter, body any) error {
 	writeJSON(w, http.StatusOK, body)
 	return nil
 }
 
-// AddWarning adds a Warning header in the form that Kubernetes uses (RFC 7234, code 299).
-// The status and the body stay those of RabbitMQ, which clients depend on.
+// AddWarning adds a Warning header in the form that Kubernetes uses (RFC 7234, code 299). The status and body still match
+// RabbitMQ's, because clients depend on them.
 func AddWarning(w http.ResponseWriter, text string) {
 	w.Header().Add("Warning", "299 - "+strconv.QuoteToASCII(text))
 }

@@ -49,22 +49,22 @@ type Tag int
 const (
 	Anyone     Tag = iota + 1 // including unauthenticated clients
 	LoggingIn                 // the credentials are in the body, and the handler checks them
-	Management                // any tag of the HTTP API
+	Management                // any user tag that grants API access
 	Policymaker
 	Owner // the user in the path; other users need monitoring to read and administrator to delete
 	Monitoring
 	Administrator
 )
 
-// vhostCheck is the access that a route requires to the virtual host in its path. Such a route must set a nonzero
-// value.
+// vhostCheck specifies the access that a caller needs to the virtual host in the path. Routes with {vhost} in their pattern
+// must set a nonzero value.
 type vhostCheck int
 
 // The values of Route.VHost.
 const (
 	VHostAccess    vhostCheck = iota + 1 // the caller needs access to the virtual host
 	VHostOrMonitor                       // the caller needs access or the monitoring tag
-	VHostOrEmpty                         // a caller without access gets an empty list, as from RabbitMQ's list of shovels
+	VHostOrEmpty                         // a caller without access gets an empty list, as in RabbitMQ's shovel listing
 	AnyVHost                             // no check: the route reveals no more than its variant for all virtual hosts
 )
 
@@ -81,8 +81,8 @@ func (e *Endpoint) validate() error {
 	return nil
 }
 
-// refusal returns why an authenticated caller may not use the route, or "". A virtual host that does not exist passes,
-// so that the response is 404.
+// refusal returns the reason why an authenticated caller may not use the route, or "". A nonexistent virtual host passes this
+// check, so that the response is 404.
 func (x *Route) refusal(defs Catalog, c *Caller, method string, p Params) string {
 	vhost, named := p["vhost"]
 	exempt := x.VHost == AnyVHost || x.VHost == VHostOrEmpty || (x.VHost == VHostOrMonitor && c.CanMonitor())

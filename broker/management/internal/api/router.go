@@ -14,9 +14,8 @@ type Params map[string]string
 // Handler serves a request that has passed the checks of its route. It either responds or returns an error, never both.
 type Handler func(w http.ResponseWriter, r *http.Request, p Params) error
 
-// router finds handlers by the segments of a path as it was sent, still escaped:
-// the vhost "/" is the segment %2F, which net/http's own mux cannot tell from a slash.
-// The segments . and .. are names like any other.
+// router matches handlers against the segments of the raw, escaped path. The vhost "/" is sent as %2F, which the net/http mux
+// cannot distinguish from a slash. The segments "." and ".." are treated as ordinary names.
 type router struct{ resources []*resource }
 
 // resource holds the handlers of one path pattern.
@@ -61,8 +60,8 @@ func (rt *router) find(escapedPath string) (*resource, Params) {
 	return best, found
 }
 
-// sentPath is the path as the client sent it. URL.EscapedPath encodes a partly escaped path again
-// after decoding it, which turns the %2F in a name into a separator.
+// sentPath returns the path exactly as the client sent it. URL.EscapedPath would decode and re-encode a partly escaped path,
+// turning a %2F in a name into a separator.
 func sentPath(r *http.Request) string { return cmp.Or(r.URL.RawPath, r.URL.EscapedPath()) }
 
 func unescape(segment string) (string, bool) {
@@ -98,7 +97,7 @@ func (r *resource) allow() string {
 	return strings.Join(append(list, http.MethodOptions), ", ")
 }
 
-// serve calls the handler of a request. Without one, the response is 404 or 405, as in RabbitMQ.
+// serve calls the request's handler. If no handler matches, it responds with 404 or 405, as RabbitMQ does.
 func (rt *router) serve(w http.ResponseWriter, r *http.Request) error {
 	res, p := rt.find(sentPath(r))
 	if res == nil {

@@ -12,18 +12,18 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-// Names must be UTF-8: AMQP clients cannot address any others, and JSON cannot show them. The first release
-// stored such names, so requests that read or delete an existing object may still use one, either by its exact
-// bytes or as lists show it, with U+FFFD for each invalid byte.
+// Names must be valid UTF-8, or AMQP clients cannot address them and JSON cannot represent them. The first release stored
+// invalid names, so they are still accepted when reading or deleting an existing object. A request may give either the exact
+// bytes or the form shown in listings, with U+FFFD for each invalid byte.
 
-// checkNames returns the reason to refuse a request whose path or query is not UTF-8, or "". It replaces
-// the listed form of a stored name in p with that name.
+// checkNames returns a rejection reason if the path or query is not valid UTF-8, or "". If p has a name in the form shown in
+// listings, with U+FFFD, checkNames replaces it with the stored name.
 func (s *Gate) checkNames(r *http.Request, c *Caller, p Params) (reason string) {
 	if !validValues(r.URL.Query()) {
 		return "the query string is not valid UTF-8; percent-encode its values as UTF-8"
 	}
 	keys := slices.Sorted(maps.Keys(p))
-	if i := slices.Index(keys, "vhost"); i > 0 { // the other names are looked up in it
+	if i := slices.Index(keys, "vhost"); i > 0 { // the other names are looked up within the vhost
 		keys[0], keys[i] = keys[i], keys[0]
 	}
 	for _, key := range keys {
@@ -72,7 +72,7 @@ func validValues(values url.Values) bool {
 	return true
 }
 
-// storedNames lists the existing names that a path parameter can refer to and that the caller may know.
+// storedNames lists the existing names that a path parameter can refer to, limited to those visible to the caller.
 func (s *Gate) storedNames(r *http.Request, c *Caller, p Params, key string) (names []string) {
 	if key == "vhost" {
 		return s.Defs.VHosts(c.CanSeeVHost)

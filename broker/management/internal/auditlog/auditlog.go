@@ -43,11 +43,11 @@ func (s *Log) Routes() []api.Route {
 	}
 }
 
-// MaxEvents is the number of audit events that a node keeps in memory. Operators and messaging clients each have this
-// limit, because clients can make thousands of changes per second. The node's log has all events.
+// MaxEvents is the number of audit events that a node keeps in memory. It applies separately to operator events and client
+// events, because clients can make thousands of changes per second. The node's log has all events.
 const MaxEvents = 1000
 
-// maxValueBytes truncates audited values, because clients can send long ones.
+// maxValueBytes is the length to which audited values are truncated, because clients can send long values.
 const maxValueBytes = 1 << 10
 
 // AuditLine is an audit event.
@@ -95,7 +95,7 @@ func (s *Log) Record(r *http.Request, what string, attrs ...any) {
 	s.RecordAs(api.CallerOf(r.Context()), what, attrs...)
 }
 
-// Finish responds to a change that ended with err, and audits it if it succeeded.
+// Finish writes the response for a change whose result is err. If err is nil, it also records an audit event.
 func (s *Log) Finish(w http.ResponseWriter, r *http.Request, err error, created bool, what string, attrs ...any) error {
 	if err == nil || errors.Is(err, policy.ErrPending) {
 		s.Record(r, what, attrs...)
@@ -135,7 +135,7 @@ func (s *Log) line(log *slog.Logger, who, from, what string, attrs []any) AuditL
 	return l
 }
 
-// has reports whether any field contains text. It removes the entries of l.Changes that do not.
+// has reports whether any field contains text. It also removes nonmatching entries from l.Changes.
 func (l *AuditLine) has(text string) bool {
 	if strings.Contains(l.Who, text) || strings.Contains(l.From, text) || strings.Contains(l.What, text) {
 		return true

@@ -89,7 +89,7 @@ func (s between) ends(p api.Params) topology.Binding {
 	return b
 }
 
-// candidates returns the bindings between the two ends, including the implicit one.
+// candidates returns the bindings from the source to the destination, including any default exchange binding.
 func (s between) candidates(p api.Params) (list []*topology.Binding) {
 	ends := s.ends(p)
 	s.Defs.View(func(t *topology.Topology) {
@@ -178,7 +178,7 @@ func (s between) del(w http.ResponseWriter, r *http.Request, p api.Params) error
 	return s.Operations.Perform(w, r, b.VHost, func(session *core.Session) (bool, error) { return false, session.Unbind(r.Context(), *b) })
 }
 
-// ofExchange lists the bindings that have the path's exchange as their source (from) or destination.
+// ofExchange lists the bindings with the path's exchange as their source or, if from is false, their destination.
 func (s *API) ofExchange(from bool) func(context.Context, api.Params) []bindingJSON {
 	return func(_ context.Context, p api.Params) []bindingJSON {
 		list, name := []bindingJSON{}, spec.ExchangeName(p["exchange"])
@@ -213,7 +213,7 @@ type bindingJSON struct {
 	PropertiesKey   string         `json:"properties_key"`
 }
 
-// Names returns the fields that the name parameter searches.
+// Names returns the fields matched by the "name" query parameter.
 func (b *bindingJSON) Names() []string { return []string{b.Source, b.Destination, b.RoutingKey} }
 
 // Show converts a binding to its form in listings.

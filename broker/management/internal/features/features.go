@@ -44,7 +44,7 @@ type featureJSON struct {
 	ProvidedBy string `json:"provided_by"`
 }
 
-// features lists the flags whose behavior Warren always has. Clients look them up, and scripts enable them.
+// features lists the feature flags that are always enabled in Warren. Clients query them, and scripts enable them.
 var features = [...]struct{ name, desc string }{
 	{"classic_mirrored_queue_version", "No effect, because durable queues are always replicated"},
 	{"classic_queue_type_delivery_support", "Message delivery works the same way for all queue types"},
@@ -101,7 +101,7 @@ type deprecatedJSON struct {
 // deprecated lists the deprecated features that Warren supports or accepts. They are not deprecated in Warren.
 var deprecated = [...]struct {
 	deprecatedJSON
-	used func(*topology.Topology, string) bool // reports use in a virtual host; nil if the definitions cannot show that
+	used func(*topology.Topology, string) bool // reports whether a vhost uses the feature; nil if not detectable from definitions
 }{
 	{deprecatedJSON{"classic_queue_mirroring", "Policies with ha-mode. They have no effect, because durable queues are always replicated",
 		"removed", "", "rabbit"}, mirrors},

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/worker"
 )
 
-// federationLinkJSON is a link's status in RabbitMQ's shape. The fields from Forwarded on are Warren's own.
+// federationLinkJSON is a link's status in RabbitMQ's format. Forwarded and the later fields are Warren extensions.
 type federationLinkJSON struct {
 	Node             string `json:"node"`
 	Exchange         string `json:"exchange,omitempty"`
@@ -29,7 +29,7 @@ type federationLinkJSON struct {
 	Timestamp        string `json:"timestamp"`
 	Forwarded        uint64 `json:"forwarded"`
 	Pending          uint64 `json:"pending"`
-	Reason           string `json:"reason,omitempty"` // why a link that has not failed moves no messages
+	Reason           string `json:"reason,omitempty"` // why the link is not forwarding, if it has not failed
 	Warning          string `json:"warning,omitempty"`
 }
 

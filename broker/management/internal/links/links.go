@@ -77,7 +77,7 @@ func (s *API) Routes() []api.Route {
 	}
 }
 
-// linkJSON is a shovel or federation link. Unlike RabbitMQ's routes, it has one shape for both.
+// linkJSON describes a shovel or federation link. Unlike RabbitMQ's API, it uses the same format for both.
 type linkJSON struct {
 	Kind      worker.Kind    `json:"kind"`
 	VHost     string         `json:"vhost"`
@@ -141,7 +141,7 @@ func (s *API) pauseLink(component string, paused bool, event string) api.Handler
 		if !known {
 			return api.ErrMissing
 		}
-		// An older version stored it without checking that its author may access the virtual hosts in its URIs.
+		// An older version stored the link without checking its author's access to the virtual hosts in the link's URIs.
 		if c := api.CallerOf(r.Context()); link.Pause == topology.PausedByUpgrade && !c.IsAdministrator() {
 			return api.Refuse(c, "Not administrator user")
 		}

@@ -220,7 +220,7 @@ func next(n uint64) *uint64 {
 	return &n
 }
 
-// operateTime limits the search by a filter. The operation then applies to the messages found so far.
+// operateTime is the time limit for a filter search. On timeout, the operation applies to the messages found so far.
 const operateTime = 3 * time.Second
 
 // operateMessages deletes, moves or requeues the messages that the request selects by number or by filter.
@@ -259,7 +259,7 @@ func (s *Browser) operateMessages(what string) api.Handler {
 			}
 		}
 		done, err := s.Store.Operate(r.Context(), q.ID, o)
-		if errors.Is(err, leader.ErrUnavailable) { // it may have removed messages
+		if errors.Is(err, leader.ErrUnavailable) { // the operation may still have removed messages
 			s.Audit.Record(r, "messages."+what, "vhost", q.VHost, "queue", q.Name, "messages", done.Done, "outcome", "unknown")
 		}
 		if err != nil {
@@ -391,7 +391,7 @@ func searchOf(f spec.Object) (search messageSearch, reason string) {
 	return messageSearch{filter, uint64(after), int(limit)}, reason
 }
 
-// find returns the numbers of the selected messages, and the number after which to continue, or 0 at the end.
+// find returns the numbers of the selected messages, and a cursor for continuing the search, or 0 at the end.
 func (s *Browser) find(ctx context.Context, id queue.ID, search messageSearch, deadLettered bool) (numbers []uint64, more uint64, err error) {
 	numbers, more = []uint64{}, search.after
 	for end := time.Now().Add(operateTime); ; {

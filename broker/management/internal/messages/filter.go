@@ -22,8 +22,8 @@ const (
 	filterText   = "text"        // the payload contains the value
 )
 
-// filterEmptyKey replaces an empty routing_key between nodes. Earlier releases would read that as
-// "any key", but they refuse a word that they do not know.
+// filterEmptyKey encodes a filter for the empty routing key when the filter is sent to another node. Earlier releases would
+// treat an empty routing_key as "any key", whereas they reject this unknown condition.
 const filterEmptyKey = "empty_routing_key"
 
 // encodeFilter validates the filter of a request, and encodes it for Match.
@@ -48,7 +48,7 @@ func encodeFilter(filter map[string]any) (encoded, reason string) {
 	return words.Encode(), ""
 }
 
-// filterInQuery is encodeFilter for the parameters of a query.
+// filterInQuery is like encodeFilter, but reads the filter from query parameters.
 func filterInQuery(query url.Values) (encoded, reason string) {
 	filter := make(map[string]any)
 	for _, word := range []string{filterKey, filterHeader, filterText} {

@@ -43,7 +43,7 @@ func (s *Client) Routes() []api.Route {
 	}
 }
 
-// withChannel runs f on an in-process client with the caller's identity, and responds with its result.
+// withChannel runs f on an in-process client that has the caller's identity, and responds with f's result.
 func (s *Client) withChannel(w http.ResponseWriter, r *http.Request, vhost string, f func(*direct.Client) (response any, err error), refuse refusal) error {
 	if !s.Defs.HasVHost(vhost) {
 		return api.NotFound("vhost_not_found")
@@ -85,13 +85,13 @@ func brokerError(_ http.ResponseWriter, r *http.Request, err error) error {
 	}
 }
 
-// publishError is brokerError for a publish, where RabbitMQ responds to most errors with 400.
+// publishError is like brokerError, but maps most errors to 400, as RabbitMQ does for a publish.
 func publishError(w http.ResponseWriter, r *http.Request, err error) error {
 	closed, ok := errors.AsType[*direct.Closed](err)
 	switch {
 	case ok && closed.Code == wire.NotFound:
 		return api.NotFound("exchange_not_found")
-	case ok && closed.Code == wire.ResourceError: // a quota
+	case ok && closed.Code == wire.ResourceError: // a quota was exceeded
 		w.Header().Set("Retry-After", "1")
 		return api.NewError(http.StatusTooManyRequests, "too_many_requests", closed.Text)
 	case ok:
@@ -110,7 +110,7 @@ func timeoutOr(r *http.Request, err error) error {
 	return err
 }
 
-// gotten is a message in the response to a get.
+// gotten is a message returned by the /get endpoint.
 type gotten struct {
 	PayloadBytes int    `json:"payload_bytes"`
 	Redelivered  bool   `json:"redelivered"`
@@ -137,7 +137,7 @@ var ackModes = map[string]ackMode{
 	"reject_requeue_true":  {reject: true, requeue: true},
 }
 
-// maxGetBytes is the total payload size at which a get stops.
+// maxGetBytes is the total payload size at which a /get request stops fetching messages.
 const maxGetBytes = 64 << 20
 
 func (s *Client) getMessages(w http.ResponseWriter, r *http.Request, p api.Params) error {
@@ -182,7 +182,7 @@ func take(c *direct.Client, queue string, count int64, mode ackMode, show func(*
 		size += len(g.Payload)
 		list, tags = append(list, g), append(tags, m.Tag)
 	}
-	if mode.reject { // only at the end, or each get would return the same requeued message
+	if mode.reject { // reject last, or each basic.get would return the same requeued message
 		for _, tag := range tags {
 			if err := c.Reject(tag, mode.requeue); err != nil {
 				return nil, err
@@ -192,7 +192,7 @@ func take(c *direct.Client, queue string, count int64, mode ackMode, show func(*
 	return list, nil
 }
 
-// contentOf truncates the payload to most bytes. It uses base64 unless encoding is "auto" and the payload is UTF-8.
+// contentOf truncates the payload to the given size. It uses base64 unless encoding is "auto" and the payload is UTF-8.
 func contentOf(properties, payload []byte, most int64, encoding string) content {
 	if int64(len(payload)) > most {
 		payload = payload[:most]

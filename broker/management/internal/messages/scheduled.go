@@ -29,7 +29,7 @@ type scheduledMessage struct {
 
 type scheduledPage struct {
 	Messages []scheduledMessage `json:"messages"`
-	Next     *string            `json:"next"` // the value of after for the next page; null on the last page
+	Next     *string            `json:"next"` // the "after" parameter for the next page; null on the last page
 }
 
 // scheduleQueue is like messageQueue, for requests that leaders of older releases cannot serve.
@@ -90,7 +90,7 @@ func (s *Browser) listScheduled(w http.ResponseWriter, r *http.Request, p api.Pa
 	return api.Reply(w, page)
 }
 
-// changeScheduled reschedules (PUT) or cancels (DELETE) all messages with an ID, or the one with a number.
+// changeScheduled reschedules (PUT) or cancels (DELETE) messages, selected by message ID or by a single number.
 func (s *Browser) changeScheduled(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	q, err := s.scheduleQueue(r, p)
 	if err != nil {

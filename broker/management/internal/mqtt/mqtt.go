@@ -54,9 +54,9 @@ func (s *API) Routes() []api.Route {
 }
 
 const (
-	// RetainedPreviewBytes is how much of each payload a list of retained messages shows.
+	// RetainedPreviewBytes is the number of payload bytes shown for each retained message in a listing.
 	RetainedPreviewBytes = 256
-	// SessionsPerLock is how many sessions are copied under one lock of the store.
+	// SessionsPerLock is the number of sessions copied each time the store's lock is acquired.
 	SessionsPerLock = 1024
 )
 
@@ -73,7 +73,7 @@ type retainedJSON struct {
 	Encoding     string `json:"payload_encoding"`
 }
 
-// Names returns the fields that the name parameter searches.
+// Names returns the fields matched by the "name" query parameter.
 func (m *retainedJSON) Names() []string { return []string{m.Topic} }
 
 // mqttSessionJSON is a session that has a record in the cluster. Times are in Unix milliseconds.
@@ -93,7 +93,7 @@ type mqttSessionJSON struct {
 	Shared         []string `json:"shared_subscriptions"`
 }
 
-// Names returns the fields that the name parameter searches.
+// Names returns the fields matched by the "name" query parameter.
 func (m *mqttSessionJSON) Names() []string { return []string{m.ClientID} }
 
 // checkTopic checks the virtual host, the caller's permission on the MQTT exchange, and the topic if the path has one.
@@ -130,7 +130,7 @@ func (s *API) listRetained(w http.ResponseWriter, r *http.Request, p api.Params)
 	unrestricted := c.Operator || c.Identity.AnyTopic(exchange)
 	list := []retainedJSON{}
 	for m := range mqttstate.MatchRetained(s.Store, p["vhost"], filter, s.Now()) {
-		if err := r.Context().Err(); err != nil { // a check may be a request to an authorization server
+		if err := r.Context().Err(); err != nil { // each permission check may call an authorization server
 			return err
 		}
 		if unrestricted || c.Identity.CheckTopicAccess(auth.Read, exchange, s.RoutingKey(m.Topic)) == nil {
@@ -233,7 +233,7 @@ func (s *API) deleteMQTTSession(w http.ResponseWriter, r *http.Request, p api.Pa
 	if err := api.CheckAccess(r, auth.Configure, auth.Resource{VHost: key.VHost, Name: mqttstate.QueueName(key.ClientID)}); err != nil {
 		return err
 	}
-	// Remove would also delete a queue that has no session, and the response would be 404.
+	// Check that the session exists. Otherwise Remove could delete a queue even though the response is 404.
 	var exists bool
 	s.Store.Read(func(state *mqttstate.State) { exists = state.Has(key) })
 	if !exists {

@@ -94,7 +94,7 @@ func (s *Runtime) parameters(ctx context.Context, p api.Params) []ParameterJSON 
 	return list
 }
 
-// Find returns the parameter in the path.
+// Find returns the runtime parameter identified by the request path.
 func (s *Runtime) Find(p api.Params) (found ParameterJSON, ok bool) {
 	s.Defs.View(func(t *topology.Topology) {
 		list := ParametersOf(t, p["vhost"])
@@ -106,7 +106,7 @@ func (s *Runtime) Find(p api.Params) (found ParameterJSON, ok bool) {
 	return found, ok
 }
 
-// Get serves the parameter in the path.
+// Get serves the runtime parameter identified by the request path.
 func (s *Runtime) Get(w http.ResponseWriter, _ *http.Request, p api.Params) error {
 	found, ok := s.Find(p)
 	return api.ReplyFound(w, found, ok)
@@ -137,7 +137,7 @@ func (s *Runtime) putParameter(w http.ResponseWriter, r *http.Request, p api.Par
 	return api.Done(w, !known)
 }
 
-// Only administrators may change these components, which restrict policymakers, and these global parameters.
+// Only administrators may change these components and global parameters. The components restrict what policymakers can do.
 var (
 	adminComponents = []string{spec.OperatorPolicyComponent, spec.VHostLimitsComponent}
 	adminGlobals    = []string{clusterName, clusterTags, clusterID, "imported_definition_hash_value"}
@@ -152,7 +152,7 @@ func checkReserved(r *http.Request, name string, reserved []string) error {
 	return api.Refuse(c, "Not administrator user")
 }
 
-// Delete clears the parameter in the path.
+// Delete clears the runtime parameter identified by the request path.
 func (s *Runtime) Delete(w http.ResponseWriter, r *http.Request, p api.Params) error {
 	if err := checkReserved(r, p["component"], adminComponents); err != nil {
 		return err
@@ -171,8 +171,8 @@ func (s *Runtime) Delete(w http.ResponseWriter, r *http.Request, p api.Params) e
 	return s.Audit.Finish(w, r, err, false, "parameter.cleared", "vhost", p["vhost"], "component", p["component"], "name", p["name"])
 }
 
-// checkShovelAccess returns why the caller may not set a parameter, or "". A URI without a host needs no
-// credentials, so the caller must have access to its virtual host.
+// checkShovelAccess returns the reason why the caller may not set x, or "". A URI without a host connects without
+// credentials, so the caller must have access to that URI's virtual host.
 func (s *Runtime) checkShovelAccess(c *api.Caller, x topology.Parameter) (reason string) {
 	if x.Component != topology.ShovelComponent || c.Operator {
 		return ""
@@ -189,8 +189,8 @@ func (s *Runtime) checkShovelAccess(c *api.Caller, x topology.Parameter) (reason
 	return ""
 }
 
-// checkUpstreamAccess returns why the caller may not set a parameter, or "". A URI without a host needs no
-// credentials, so the caller must have access to its virtual host.
+// checkUpstreamAccess returns the reason why the caller may not set x, or "". A URI without a host connects without
+// credentials, so the caller must have access to that URI's virtual host.
 func checkUpstreamAccess(c *api.Caller, x topology.Parameter) (reason string) {
 	if x.Component != federation.UpstreamComponent || c.Operator {
 		return ""

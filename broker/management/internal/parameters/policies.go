@@ -54,7 +54,7 @@ type PolicyJSON struct {
 	Priority   int64          `json:"priority"`
 }
 
-// ShowPolicy converts a policy, and fills in the defaults.
+// ShowPolicy returns a policy's API representation, with defaults filled in.
 func ShowPolicy(vhost string, p *policy.Policy) PolicyJSON {
 	j := PolicyJSON{vhost, p.Name, p.Pattern, p.ApplyTo, p.Definition, p.Priority}
 	if j.ApplyTo == "" {

@@ -10,11 +10,12 @@ import (
 	"github.com/warrenmq/warren/broker/management/definitions"
 )
 
-// exactDefinitions is a definitions file with the state that RabbitMQ's format cannot express. Its lists replace the
-// embedded ones. docs/operate/definitions.md describes the additional fields.
+// exactDefinitions extends a definitions file with state that RabbitMQ's format cannot express. Its list fields shadow those
+// of the embedded struct. docs/operate/definitions.md describes the additional fields.
 type exactDefinitions struct {
 	DefinitionsJSON
-	// Exact marks the format. Its lists are never imported, but a restore must know what it affects.
+	// Exact identifies the format. It lists exclusive queues and their bindings, which are never imported. A restore needs
+	// them to determine which objects it affects.
 	Exact struct {
 		Queues   []any `json:"exclusive_queues,omitempty"`
 		Bindings []any `json:"exclusive_bindings,omitempty"`
@@ -97,7 +98,7 @@ func exactList[T any](list *[]T) []any {
 	return entries
 }
 
-// withEscapedNames applies definitions.EscapeNames to a struct with the given fields, if it needs that.
+// withEscapedNames applies definitions.EscapeNames to a struct if any of the given fields needs escaping.
 func withEscapedNames(entry any, fields []reflect.StructField) any {
 	v := reflect.ValueOf(entry)
 	if !slices.ContainsFunc(fields, func(f reflect.StructField) bool {

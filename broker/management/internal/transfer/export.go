@@ -62,7 +62,7 @@ type DefinitionsJSON struct {
 	Exchanges        []exchangeDefinition            `json:"exchanges"`
 	Bindings         []bindingDefinition             `json:"bindings"`
 
-	// Only an exact export shows these.
+	// These fields appear only in the exact export format.
 	exclusiveQueues   []queueDefinition
 	exclusiveBindings []bindingDefinition
 }
@@ -83,7 +83,7 @@ type vhostAbout struct {
 
 type parameterDefinition struct {
 	parameters.ParameterJSON
-	// Paused marks a shovel or federation upstream. RabbitMQ ignores it.
+	// Paused is set for a paused shovel or federation upstream. RabbitMQ ignores this field.
 	Paused bool `json:"paused,omitempty"`
 }
 
@@ -162,7 +162,7 @@ func (s *Export) emptyDefinitions() DefinitionsJSON {
 	}
 }
 
-// ClusterDefinitions exports all definitions. It calls inspect with the version of the topology that it exports.
+// ClusterDefinitions exports all definitions. It calls inspect on the same topology state that is exported.
 func (s *Export) ClusterDefinitions(ctx context.Context, inspect func(*topology.Topology)) DefinitionsJSON {
 	d := s.emptyDefinitions()
 	d.Format, d.ClusterName = "cluster", s.Globals.ClusterName()
@@ -211,8 +211,8 @@ func defineVHost(t *topology.Topology, v *topology.VHost) vhostDefinition {
 	return d
 }
 
-// add exports a virtual host's objects, except built-in and exclusive ones. exportedName is its name in a cluster
-// export, and "" in an export of the virtual host alone.
+// add exports a virtual host's objects, except built-in and exclusive ones. exportedName is the virtual host's name in a
+// cluster-wide export, and "" in a single-vhost export.
 func (d *DefinitionsJSON) add(t *topology.Topology, vhost, exportedName string) {
 	for _, x := range parameters.ParametersOf(t, vhost) {
 		link, _ := t.Link(vhost, x.Component, x.Name)

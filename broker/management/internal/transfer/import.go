@@ -48,7 +48,7 @@ func (s *Import) Routes() []api.Route {
 }
 
 const (
-	// importTime limits an import, including the upload.
+	// importTime is the timeout for an import, including the upload.
 	importTime = 10 * time.Minute
 	// maxLocalImportBytes limits a definitions file that arrives on the control socket.
 	maxLocalImportBytes = 256 << 20
@@ -110,7 +110,7 @@ type importProblem struct {
 	definitions.ImportReport
 }
 
-// addImportWarnings adds a report to a response that has no body.
+// addImportWarnings adds an import report as Warning headers, for a response that has no body.
 func addImportWarnings(w http.ResponseWriter, r *definitions.ImportReport) {
 	size := 0
 	for n, note := range slices.Concat(r.Skipped, r.Warnings) {
@@ -123,7 +123,7 @@ func addImportWarnings(w http.ResponseWriter, r *definitions.ImportReport) {
 	}
 }
 
-// Limit returns the maximum size of a definitions file from the caller of r.
+// Limit returns the size limit for a definitions file uploaded by r's caller.
 func (s *Import) Limit(r *http.Request) int64 {
 	if api.CallerOf(r.Context()).Operator {
 		return max(s.MaxBodyBytes, maxLocalImportBytes)

@@ -43,9 +43,9 @@ func (s *Restore) Routes() []api.Route {
 }
 
 const (
-	// RestoreMessagesPath takes a body of any size, for any length of time.
+	// RestoreMessagesPath has no body size limit and no request timeout.
 	RestoreMessagesPath = "/api/warren/restore/messages"
-	// restoreIdleTime is how long that body may pause.
+	// restoreIdleTime is the idle timeout for reading the body of a restore request.
 	restoreIdleTime = time.Minute
 )
 
@@ -66,7 +66,7 @@ func (s *Restore) restoreStep(step func(*http.Request, restore.Request) (restore
 	}
 }
 
-// awaitDefinitions makes this node's definitions current.
+// awaitDefinitions waits until this node's definitions are up to date.
 func (s *Restore) awaitDefinitions(r *http.Request) error {
 	if s.Restore == nil {
 		return api.ErrMissing
@@ -137,7 +137,7 @@ func replyRestore(w http.ResponseWriter, report restore.Report, err error) error
 	}
 }
 
-// idleLimitedBody limits the time of each read, instead of the time for the whole body.
+// idleLimitedBody applies a timeout to each read instead of to the whole body.
 type idleLimitedBody struct {
 	body       io.Reader
 	connection *http.ResponseController
@@ -148,7 +148,7 @@ func (b idleLimitedBody) Read(p []byte) (int, error) {
 		return 0, err
 	}
 	n, err := b.body.Read(p)
-	// A deadline that passes between reads would cancel the request while it waits for the cluster.
+	// Clear the deadline. If it expired between reads, it would cancel a request that is only waiting for the cluster.
 	if clearErr := b.connection.SetReadDeadline(time.Time{}); err == nil && !errors.Is(clearErr, http.ErrNotSupported) {
 		err = clearErr
 	}

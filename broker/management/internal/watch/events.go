@@ -55,7 +55,7 @@ const (
 // watched is a path that a stream polls.
 type watched struct {
 	path     string
-	next     string // the next link of the last response, if any
+	next     string // the last response's rel="next" link, if any
 	lastSent []byte
 }
 

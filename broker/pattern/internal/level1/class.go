@@ -11,7 +11,7 @@ func isWord(b byte) bool {
 }
 func isSpace(b byte) bool { return b == ' ' || b >= '\t' && b <= '\r' }
 
-// kinds are the classes that have a letter or a POSIX name.
+// kinds maps escape letters and POSIX names to character classes.
 var kinds = map[string]func(byte) bool{
 	"d": isDigit, "w": isWord, "s": isSpace,
 	"h":     func(b byte) bool { return b == ' ' || b == '\t' },
@@ -83,8 +83,8 @@ func atWordEdge(s string, at int) bool {
 	return (at > 0 && isWord(s[at-1])) != (at < len(s) && isWord(s[at]))
 }
 
-// escaped parses an escape that means the same inside and outside a class. It returns a predicate, or a single byte if
-// in is nil.
+// escaped parses an escape that means the same inside and outside a class. It returns either a predicate, or a nil predicate
+// and a single byte.
 func (p *parser) escaped() (in func(byte) bool, c byte, err error) {
 	if p.at == len(p.s) {
 		return nil, 0, p.fault(`\ at end of pattern`)
@@ -174,7 +174,7 @@ func (p *parser) class() (func(byte) bool, error) {
 	return func(b byte) bool { return set[b] != negated }, nil
 }
 
-// member parses one member of a class. It returns a predicate, or a single byte if in is nil.
+// member parses one member of a class. It returns either a predicate, or a nil predicate and a single byte.
 func (p *parser) member() (in func(byte) bool, c byte, err error) {
 	if p.at >= len(p.s) {
 		return nil, 0, p.fault("missing terminating ] for character class")

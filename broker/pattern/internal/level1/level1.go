@@ -1,7 +1,7 @@
-// Package level1 is the pattern engine of cluster level 1. Replicas use it to apply log entries
-// that were written at that level, so what it accepts and matches must never change.
+// Package level1 is the pattern engine of cluster level 1. Replicas use it to apply log entries that were written at that
+// level, so its syntax and match results must never change.
 //
-// It gives a pattern to Go's regexp package if that accepts it, and otherwise to a backtracking matcher.
+// It uses Go's regexp package where possible, and falls back to a backtracking matcher.
 package level1
 
 import (

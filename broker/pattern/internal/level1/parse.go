@@ -31,7 +31,7 @@ func (p *parser) parse() (node, error) {
 
 func (p *parser) fault(text string) error { return &Error{Text: text, At: p.at} }
 
-// take consumes prefix if it is next, and reports whether it was.
+// take consumes prefix if the remaining input starts with it, and reports whether it did so.
 func (p *parser) take(prefix string) bool {
 	if strings.HasPrefix(p.s[p.at:], prefix) {
 		p.at += len(prefix)

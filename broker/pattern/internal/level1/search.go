@@ -1,7 +1,7 @@
 package level1
 
-// node matches at offset at and calls the continuation with the end offset. If the continuation returns false, it
-// backtracks to the next alternative. It reports whether any alternative succeeded.
+// node matches at the given offset and calls the continuation with the end offset. If the continuation returns false, the
+// node backtracks to its next alternative. It reports whether any alternative succeeded.
 type node func(m *matcher, at int, then func(end int) bool) bool
 
 // matcher holds the state of one bytewise match.
@@ -49,8 +49,8 @@ func assert(ok func(s string, at int) bool) node {
 	}
 }
 
-// repeat matches n between least and most times; a negative most means unlimited. An empty iteration ends the loop,
-// which would otherwise never stop.
+// repeat matches n repeatedly, with a count in [least, most]. A negative maximum means no limit. An empty iteration ends the
+// loop, which would otherwise never stop.
 func repeat(n node, least, most int, lazy bool) node {
 	var round func(m *matcher, at, done int, then func(int) bool) bool
 	round = func(m *matcher, at, done int, then func(int) bool) bool {

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/amqp091"
 )
 
-// Protocol names amqp091.Config, so that Config can embed it beside core.Config.
+// Protocol is an alias for amqp091.Config, so that Config can embed both that type and core.Config.
 type Protocol = amqp091.Config
 
 // Config holds the settings of all layers of a server.

@@ -184,7 +184,7 @@ func (c *Client) Login(user, password string) {
 	}
 }
 
-// Open sends open and returns the server's. A ChannelMax of 0 stands for the highest one.
+// Open sends an open frame and returns the server's open frame. A ChannelMax of 0 means the maximum.
 func (c *Client) Open(open *wire10.Open) *wire10.Open {
 	c.t.Helper()
 	o := *open
@@ -221,7 +221,7 @@ func (c *Client) Close() {
 	}
 }
 
-// SenderAttach returns the attach of a link on which the client sends. With "", it is an anonymous relay.
+// SenderAttach returns the attach frame for a sending link. An empty address selects the anonymous relay.
 func SenderAttach(handle uint32, address string) *wire10.Attach {
 	return &wire10.Attach{
 		Name: fmt.Sprint("sender-", handle), Handle: handle, Role: wire10.Sender, SenderSettleMode: wire10.SenderMixed,
@@ -238,15 +238,15 @@ func (c *Client) AttachSender(handle uint32, address string) uint32 {
 	return Expect[*wire10.Flow](c).LinkCredit.Value
 }
 
-// AttachReceiver attaches a link on which the client receives unsettled messages, and returns the server's attach.
-// If that has no source, a detach follows.
+// AttachReceiver attaches a link on which the client receives unsettled messages, and returns the server's attach. If the
+// returned frame has no source, the server sends a detach next.
 func (c *Client) AttachReceiver(handle uint32, source *wire10.Source) *wire10.Attach {
 	c.t.Helper()
 	c.Send(c.Channel, &wire10.Attach{Name: fmt.Sprint("receiver-", handle), Handle: handle, Role: wire10.Receiver, Source: source, Target: &wire10.Target{}})
 	return Expect[*wire10.Attach](c)
 }
 
-// Flow returns a flow with the state of the session, which renews its window.
+// Flow returns a flow frame that carries the session's state and renews the session window.
 func (c *Client) Flow() *wire10.Flow {
 	s := c.session(c.Channel)
 	return &wire10.Flow{NextIncomingID: wire10.Some(s.received), IncomingWindow: Window, NextOutgoingID: s.sent, OutgoingWindow: Window}

@@ -39,7 +39,7 @@ func JMSSource(address, selector string, capabilities ...wire10.Symbol) *wire10.
 	return s
 }
 
-// Durable makes a source that of a durable subscription.
+// Durable turns s into the source of a durable subscription.
 func Durable(s *wire10.Source) *wire10.Source {
 	s.Durable, s.ExpiryPolicy, s.DistributionMode = 2, wire10.ExpiryNever, wire10.DistributionCopy
 	return s
@@ -103,8 +103,8 @@ func (j *JMS) Consume(handle uint32, name string, source *wire10.Source, desired
 	return ""
 }
 
-// Produce attaches a producer and returns its address. Without an address, a temporary destination is created, or
-// the producer is anonymous if kind is empty too.
+// Produce attaches a producer and returns its address. An empty address creates a temporary destination. If both address and
+// kind are empty, the producer is anonymous.
 func (j *JMS) Produce(handle uint32, address string, kind wire10.Symbol) string {
 	j.t.Helper()
 	a := SenderAttach(handle, address)
@@ -179,7 +179,7 @@ func (j *JMS) Declare(coordinator uint32) []byte {
 	return declared.TxnID
 }
 
-// Discharge commits or rolls back, and returns the condition if that is rejected.
+// Discharge commits or rolls back txn, and returns the error condition if the server rejects the request.
 func (j *JMS) Discharge(coordinator uint32, txn []byte, fail bool) wire10.Symbol {
 	j.t.Helper()
 	state := j.Exchange(coordinator, nil, (&wire10.Discharge{TxnID: txn, Fail: fail}).Append(wire10.AppendDescriptor(nil, wire10.CodeValue)))

@@ -32,8 +32,8 @@ type Result struct {
 	Token   string
 }
 
-// Handle serves a request on the client's goroutine. Most failures are responses with an HTTP status. There are two
-// errors instead: a *wire10.Error for a message that cannot be answered, and auth.ErrRefused for a missing permission.
+// Handle serves a request on the client's goroutine. Most failures become responses with an HTTP status. It returns only two
+// errors: a *wire10.Error if no response is possible, and auth.ErrRefused for a missing permission.
 func Handle(ctx context.Context, s *core.Session, message []byte) (Result, error) {
 	r, err := parseRequest(message)
 	if err != nil {
@@ -174,7 +174,7 @@ func asRefusal(err error) *refusal {
 	}
 }
 
-// withStatus gives the errors of one kind a status other than the default of asRefusal.
+// withStatus overrides the default HTTP status (see asRefusal) if err is of the given kind.
 func withStatus(err error, kind core.Kind, status int) error {
 	if e := core.Classify(err); e.Kind == kind {
 		return &refusal{status, e.Text}

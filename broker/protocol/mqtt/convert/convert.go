@@ -39,7 +39,7 @@ type Direct struct {
 	SubscriptionID uint32
 }
 
-// Forwarded appends those properties of a PUBLISH packet or a will to dst that subscribers receive unchanged.
+// Forwarded appends to dst the PUBLISH or will properties that are forwarded to subscribers unchanged.
 func Forwarded(dst, properties packet.Properties) packet.Properties {
 	for p := range properties.All() {
 		switch p.ID {
@@ -73,7 +73,7 @@ func FromState(s *mqttstate.Message, retain bool, published time.Time) Message {
 	return m
 }
 
-// Will returns the stored message for a will that is published now. Route it with its RoutingKey and its Blind keys.
+// Will returns the stored message for a will published now. Route it by RoutingKey and by the BCC keys in Blind.
 func (c Converter) Will(s *mqttstate.Message, retain bool, now time.Time) (*queue.Message, error) {
 	m := FromState(s, retain, now)
 	return (&Encoder{Converter: c}).Encode(&m, now)

@@ -31,7 +31,7 @@ type Encoder struct {
 
 	stored   queue.Message
 	original []byte
-	topic    string // the topic that the keys of stored belong to
+	topic    string // topic from which e.stored's routing keys were derived
 }
 
 // Encode returns the stored form of m. It is valid until the next call, and shares m's payload.
@@ -107,7 +107,7 @@ func (e *Encoder) appendProperties(dst []byte, m *Message, ttl time.Duration) ([
 	return out.Append(dst)
 }
 
-// headers collects AMQP headers. The first value of a name counts, and headers beyond the limits are left out.
+// headers collects AMQP headers. The first value for each name wins, and headers over the limits are dropped.
 type headers struct {
 	table wire.Table
 	bytes int

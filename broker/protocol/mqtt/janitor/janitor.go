@@ -23,8 +23,8 @@ const (
 	retryInterval = time.Second
 	// pieceSize is how many wills are read under one lock of the store.
 	pieceSize = 256
-	// maxRejections is how often queues may reject a will before it is dropped. Retries reach the other queues
-	// of the will, whose failures a rejection hides.
+	// maxRejections is how many times a will may be rejected before it is dropped. A rejected will is retried because one
+	// queue's rejection can mask a failure in another target queue.
 	maxRejections = 10
 )
 
@@ -50,8 +50,8 @@ type Config struct {
 	Store Store
 	// Leads reports whether this node should publish. Two nodes may do so at once without harm.
 	Leads func() bool
-	// Publish publishes wills of one virtual host in order. It reports each will's ID to outcomes once, with nil
-	// when all its queues have stored it. It does not wait for the outcomes.
+	// Publish publishes the wills of one virtual host in order, without waiting for confirms. It reports each will's ID to
+	// outcomes exactly once, with a nil error if all target queues stored the will.
 	Publish func(ctx context.Context, vhost string, wills []Will, outcomes confirm.Hearer)
 	Logger  *slog.Logger
 }
@@ -130,7 +130,7 @@ func (j *Janitor) read(from uint64) (piece []Will) {
 	return piece
 }
 
-// begin marks the wills that are not in flight yet, and returns them by virtual host.
+// begin marks wills as in flight, and returns the newly marked ones grouped by virtual host.
 func (j *Janitor) begin(piece []Will) map[string][]Will {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -160,7 +160,7 @@ func (j *Janitor) Confirmed(ids []uint64, err error) {
 	if len(finished) == 0 {
 		return
 	}
-	// If the removal fails, the wills are published again, and their queues ignore them.
+	// If the removal fails, the wills are published again and the queues drop the duplicates.
 	j.cfg.Store.Submit(mqttstate.WillsPublished{IDs: finished}, func(mqttstate.Result, error) {
 		j.mu.Lock()
 		defer j.mu.Unlock()

@@ -21,7 +21,7 @@ import (
 
 var errPending = errors.New("the outcome is not reported")
 
-// fixture runs a Janitor whose publishes have the outcome that is set for their client ID.
+// fixture runs a Janitor with a fake publisher whose outcome can be set per client ID.
 type fixture struct {
 	t     *testing.T
 	store *memstore.Store

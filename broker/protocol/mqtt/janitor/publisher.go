@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/protocol/mqtt/convert"
 )
 
-// Publisher publishes wills through the core. It checks the permissions of internal users again. Other backends need
-// the client's credentials, so for their users the front end's last check stands.
+// Publisher publishes wills through the core. It rechecks the permissions of internal users. Other auth backends need the
+// client's credentials, so for their users it relies on the front end's last check.
 type Publisher struct {
 	Broker    *core.Broker
 	Users     *auth.Checker

@@ -59,7 +59,7 @@ var typeNames = [...]string{
 	"SUBSCRIBE", "SUBACK", "UNSUBSCRIBE", "UNSUBACK", "PINGREQ", "PINGRESP", "DISCONNECT", "AUTH",
 }
 
-// will stands for the will properties of a CONNECT packet. Type 0 is reserved on the wire.
+// will is a pseudo packet type for the will properties of CONNECT. Type 0 is reserved on the wire.
 const will Type = 0
 
 func (t Type) String() string { return typeNames[t&0x0F] }

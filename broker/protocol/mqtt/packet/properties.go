@@ -95,7 +95,7 @@ var propertyTable = [...]struct {
 	SharedSubscriptionAvailable:     {"Shared Subscription Available", kindFlag, 1 << CONNACK, false},
 }
 
-// Properties is an encoded list of properties, without its length. It keeps their order and their duplicates.
+// Properties is an encoded property list without the length prefix. It preserves order and duplicates.
 type Properties []byte
 
 // Property is one decoded property. Its slices point into the list.
@@ -161,7 +161,7 @@ func (p Properties) AppendUser(name, value string) Properties {
 	return appendField(p.AppendString(UserProperty, name), value)
 }
 
-// size returns the size of the list with its length, which is 0 before MQTT 5.0.
+// size returns the encoded size of the list, including its length prefix. It returns 0 before MQTT 5.0.
 func (p Properties) size(v Version) int {
 	if v != V5 {
 		return 0

@@ -73,7 +73,7 @@ func (r Reason) In(t Type) Reason {
 	return r
 }
 
-// returnCodes are the reasons that the CONNACK return codes of MQTT 3 stand for.
+// returnCodes maps MQTT 3 CONNACK return codes to reason codes.
 var returnCodes = [...]Reason{Success, UnsupportedProtocolVersion, ClientIdentifierNotValid, ServerUnavailable, BadUserNameOrPassword, NotAuthorized}
 
 // returnCode translates r for a CONNACK of MQTT 3.

@@ -25,10 +25,8 @@ var classes = [256]uint8{0: nul, '\n': lineEnd, '\r': lineEnd, ':': colon, '\\':
 
 // AppendHeader appends a header. Use V10 for CONNECTED, which is never escaped.
 //
-// No input can end the header or the frame early. STOMP 1.0 has no escape
-// sequences, so it gets those of 1.2 for line ends and for a colon in a name,
-// and for nothing else. No version can express NUL, so a header that contains
-// one is omitted.
+// No input can terminate the header or the frame early. STOMP 1.0 defines no escape sequences, so the 1.2 escapes are used,
+// but only for line endings and for colons in names. No version can encode NUL, so a header that contains NUL is omitted.
 func AppendHeader[N, V Text](dst []byte, v Version, name N, value V) []byte {
 	inName, inValue := uint8(lineEnd|colon), uint8(lineEnd)
 	if v > V10 {

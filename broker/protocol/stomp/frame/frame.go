@@ -1,7 +1,7 @@
-// Package frame is the codec of STOMP 1.0, 1.1 and 1.2.
+// Package frame encodes and decodes STOMP 1.0, 1.1 and 1.2 frames.
 //
-// It holds no sockets, goroutines or broker state. The Reader's memory follows
-// the bytes that have arrived, never a length that a peer has announced.
+// It holds no sockets, goroutines or broker state. A Reader allocates memory as bytes arrive, never based on a length
+// announced by the peer.
 package frame
 
 // Version is a protocol version.
@@ -20,7 +20,7 @@ func (v Version) String() string { return [...]string{"1.0", "1.1", "1.2"}[v] }
 // Header is one header, with its escape sequences decoded.
 type Header struct{ Name, Value []byte }
 
-// Frame is a decoded frame. Of repeated headers it holds only the first.
+// Frame is a decoded frame. If a header is repeated, only the first occurrence is kept.
 type Frame struct {
 	Command []byte
 	Headers []Header

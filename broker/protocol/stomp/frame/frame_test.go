@@ -12,7 +12,7 @@ import (
 	"testing/iotest"
 )
 
-// stalling returns a timeout before every read of at most size bytes.
+// stalling is a reader that alternates between returning a timeout and reading at most size bytes.
 type stalling struct {
 	data    []byte
 	size    int

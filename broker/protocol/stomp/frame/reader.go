@@ -15,8 +15,8 @@ const (
 
 const (
 	minBuffer = 1 << 10
-	// readAheadBuffer is the size up to which the buffer grows because reads
-	// fill it. Only a larger frame makes it grow further.
+	// readAheadBuffer is the maximum size that the buffer grows to for read-ahead. It grows further only to fit a larger
+	// frame.
 	readAheadBuffer = 64 << 10
 )
 
@@ -71,7 +71,7 @@ type Reader struct {
 	command    span
 	headers    [][2]span // name and value
 	lines      int       // headers, repeated ones included
-	bodyLength int       // from content-length; negative without
+	bodyLength int       // from content-length; negative if absent
 
 	frame Frame
 }
@@ -81,12 +81,10 @@ func NewReader(src io.Reader, maxSize int) *Reader {
 	return &Reader{src: src, MaxSize: maxSize}
 }
 
-// Next returns the next frame, which is valid until the following call. It
-// skips heartbeats.
+// Next returns the next frame, which is valid until the following call. It skips heartbeats.
 //
-// After an error of the source, such as a timeout, Next can be called again and
-// resumes where it stopped. An *Error is final. It comes with the command and
-// the headers that were decoded before it.
+// After an error from the underlying reader, such as a timeout, Next can be called again and resumes where it stopped. An
+// *Error is permanent, and is returned with a partial frame holding the command and headers decoded so far.
 func (r *Reader) Next() (*Frame, error) {
 	for r.err == nil {
 		body, complete, err := r.parse()
@@ -271,8 +269,8 @@ func (r *Reader) unescape(s *span) bool {
 	return true
 }
 
-// parseContentLength honors content-length on SEND, the only client frame with
-// a body. Some clients put a wrong one on other frames.
+// parseContentLength honors content-length only on SEND, the only client frame with a body. Some clients send an incorrect
+// content-length on other frames.
 func (r *Reader) parseContentLength() error {
 	r.bodyLength = -1
 	if string(r.bytes(r.command)) != "SEND" {

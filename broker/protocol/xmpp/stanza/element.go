@@ -18,7 +18,7 @@ const (
 	NSStanzaErrors = "urn:ietf:params:xml:ns:xmpp-stanzas"
 )
 
-// Element is an XML element. The order of its text and its children is not kept.
+// Element is an XML element. It does not preserve how text and child elements are interleaved.
 type Element struct {
 	Space    string // on output, "" inherits the parent's namespace
 	Name     string // written as it is, so it must never come from a user

@@ -56,8 +56,8 @@ func (j JID) String() string {
 	return s
 }
 
-// EscapeLocal turns any name into a localpart. It writes \hh as XEP-0106 does, and also for uppercase letters and
-// bytes outside printable ASCII, which servers would fold or refuse.
+// EscapeLocal turns any name into a localpart using XEP-0106 \hh escapes. It also escapes uppercase letters and bytes outside
+// printable ASCII, which servers would case-fold or reject.
 func EscapeLocal(name string) string {
 	return escape(name, reserved+"ABCDEFGHIJKLMNOPQRSTUVWXYZ")
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// The limits of a stanza, beside its size.
+// Stanza limits other than size.
 const (
 	MaxDepth    = 32
 	MaxElements = 4096

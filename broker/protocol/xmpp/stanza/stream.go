@@ -26,7 +26,7 @@ func Handshake(streamID, secret string) *Element {
 type StreamError struct {
 	Condition string // such as "conflict"
 	Text      string
-	Remote    bool // the server sent it; otherwise the Reader found it in the server's input
+	Remote    bool // true if sent by the server, false if detected by the Reader
 }
 
 func (e *StreamError) Error() string {
@@ -51,7 +51,7 @@ func parseStreamError(e *Element) *StreamError {
 	return err
 }
 
-// Error refuses one stanza (RFC 6120, section 8.3).
+// Error is a stanza error (RFC 6120, section 8.3).
 type Error struct {
 	Type      string // "auth", "cancel", "modify" or "wait"
 	Condition string // such as "forbidden"

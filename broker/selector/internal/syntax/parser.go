@@ -30,10 +30,10 @@ type Parser struct {
 	Dialect    Dialect
 	MaxDepth   int
 	CheckTypes bool // report type errors that do not depend on a message
-	// Negatable lists the operators that can follow NOT, and Quotes names the quotes of a string. Both are for errors.
+	// Text for error messages: Negatable lists the operators that can follow NOT, and Quotes names the string quotes.
 	Negatable, Quotes string
 
-	Next  Token // after the first error, always the end
+	Next  Token // always the end-of-text token after an error
 	Err   *Error
 	depth int
 }
@@ -77,7 +77,7 @@ func (p *Parser) Enclosed() Operand {
 	return Operand{o.Expr, o.Type, at}
 }
 
-// As returns an expression that must be of the given type.
+// As returns o's expression, which must have the type want.
 func (p *Parser) As(want Type, o Operand) selector.Expr {
 	if !p.CheckTypes || o.Type == Unknown || o.Type == want {
 		return o.Expr
@@ -90,7 +90,7 @@ func (p *Parser) As(want Type, o Operand) selector.Expr {
 	return o.Expr
 }
 
-// Nested parses one level deeper.
+// Nested calls parse with the nesting depth increased by one.
 func (p *Parser) Nested(at int, parse func() Operand) Operand {
 	p.depth++
 	if p.depth > p.MaxDepth {

@@ -13,7 +13,7 @@ import (
 // ticks is the number of consecutive ticks after which an operation counts as stalled. Each tick wakes an idle node.
 const ticks = 6
 
-// Interval returns the tick interval that detects an operation that lasts for timeout.
+// Interval returns the tick interval needed to detect a stall after the given timeout.
 func Interval(timeout time.Duration) time.Duration { return timeout / ticks }
 
 // Pulse tracks the operations of one goroutine. Its counter is odd during an operation.

@@ -21,14 +21,14 @@ const patience = 2 * time.Second
 // Config names a queue or a stream at the source.
 type Config struct {
 	Conn   *amqpclient.Conn
-	URI    amqpclient.URI // for further connections
+	URI    amqpclient.URI // used to open additional connections
 	Client amqpclient.Config
 	Queue  string
 
 	RabbitMQ bool // false for Warren
 	Counted  bool // the queue adds a delivery count to requeued messages
 	Rotates  bool // the queue puts a requeued message behind those that were requeued earlier
-	Resumed  bool // an earlier pass may have requeued only a part of its preview
+	Resumed  bool // an earlier pass may have requeued only some of the messages it previewed
 }
 
 func (c *Config) dial10(ctx context.Context, offset any, prefetch int) (*amqpclient.Receiver, error) {
@@ -64,7 +64,7 @@ func (s dialedSource) Close(ctx context.Context) error {
 	return s.Source.Close(ctx)
 }
 
-// errSessionFailed marks a failure that a message may have caused, because RabbitMQ cannot convert it.
+// errSessionFailed marks a session failure that may be due to a message that RabbitMQ cannot convert.
 var errSessionFailed = errors.New("the source ended the session")
 
 func mark091(err error) error {
@@ -122,7 +122,7 @@ func (c *consumer091) read(ctx context.Context, each func(delivery) error) error
 	}
 }
 
-// consumer10 grants credit in steps, until next returns 0 or the queue is empty.
+// consumer10 reads over AMQP 1.0. It grants credit incrementally, until next() returns 0 or the queue is empty.
 type consumer10 struct {
 	*amqpclient.Receiver
 	next func() int

@@ -34,7 +34,7 @@ func (s legacySource) Receive(ctx context.Context) ([]forward.Message, error) {
 	return messages, err
 }
 
-// reassemble leaves a message as it is, with all its headers, if they do not make up a valid AMQP 1.0 message.
+// reassemble rebuilds an AMQP 1.0 message from m's headers. It leaves m unchanged if the result would be invalid.
 func reassemble(m *forward.Message) {
 	if !bytes.Contains(m.Properties, []byte(legacyPrefix)) {
 		return

@@ -31,7 +31,7 @@ const encodedBodyType = "amqp-1.0"
 // and the footer.
 type delivery struct {
 	forward.Message
-	fingerprint uint32 // the same in both protocols, unless the message is native; 0 if unknown
+	fingerprint uint32 // equal in both protocols, except for native AMQP 1.0 messages; 0 if unknown
 	requeues    int64
 
 	only091 bool // set only when read over AMQP 0-9-1
@@ -39,7 +39,7 @@ type delivery struct {
 	// These fields are set only when read over AMQP 1.0.
 	origin origin
 	head   []byte // the sections before the body, without the annotations of this delivery
-	offset int64  // in a stream
+	offset int64  // stream offset
 }
 
 func fingerprint(routingKey string, body []byte) uint32 {
@@ -56,8 +56,8 @@ func entries(m wire10.Raw) iter.Seq2[wire10.Raw, wire10.Raw] {
 	}
 }
 
-// parse10 treats an invalid encoding as convertible, because RabbitMQ puts the bytes of 0-9-1 strings into
-// AMQP 1.0 strings without checking them.
+// parse10 parses an AMQP 1.0 delivery. It classifies an invalid encoding as convertible to AMQP 0-9-1, because
+// RabbitMQ copies 0-9-1 strings into AMQP 1.0 strings without validating them.
 func parse10(tag uint64, payload []byte) delivery {
 	d := delivery{Message: forward.Message{Tag: tag, AMQP10: true, Body: payload}, offset: -1}
 	s, err := wire10.ScanMessage(payload)
@@ -92,10 +92,10 @@ func parse10(tag uint64, payload []byte) delivery {
 	return d
 }
 
-// parse091 removes the traces of a preview. counted means that the queue adds a delivery count.
+// parse091 parses an AMQP 0-9-1 delivery, and undoes the side effects of previewing it. For counted, see Config.Counted.
 func parse091(m forward.Message, counted bool) delivery {
 	d := delivery{Message: m, fingerprint: fingerprint(m.RoutingKey, m.Body)}
-	d.Redelivered = m.Redelivered && counted // otherwise an x-delivery-count header is the publisher's
+	d.Redelivered = m.Redelivered && counted // if false, any x-delivery-count header came from the publisher
 	p, err := wire.ParseProperties(m.Properties)
 	d.only091 = err != nil || only091(&p, m.Body)
 	if err != nil || !d.Redelivered {
@@ -106,7 +106,7 @@ func parse091(m forward.Message, counted bool) delivery {
 		d.requeues = max(d.requeues, n)
 		delete(p.Headers, name)
 	}
-	if len(p.Headers) == 0 { // the table was added for the count
+	if len(p.Headers) == 0 { // the source added the header table only to hold the delivery count
 		p.Headers, p.Present = nil, p.Present&^wire.HasHeaders
 		if encoded, err := p.Append(nil); err == nil {
 			d.Properties = encoded
@@ -115,7 +115,7 @@ func parse091(m forward.Message, counted bool) delivery {
 	return d
 }
 
-// wrap makes m the envelope of an encoded AMQP 1.0 message. offset is negative unless it comes from a stream.
+// wrap turns m into an envelope for an encoded AMQP 1.0 message. offset is the stream offset, or negative if none.
 func wrap(m *forward.Message, encoded []byte, offset int64) error {
 	var stored queue.Message
 	if err := new(format10.Incoming).Read(encoded, &stored); err != nil {
@@ -138,8 +138,9 @@ func withData(head, content []byte) []byte {
 	return wire10.AppendBinary(wire10.AppendDescriptor(slices.Clip(head), wire10.CodeData), content)
 }
 
-// resolveDoubt wraps a message that was read over AMQP 0-9-1, if converting its AMQP 1.0 head gives the same
-// properties. Consumers of both protocols then get what the source would have delivered.
+// resolveDoubt handles a message of doubtful origin that was read over AMQP 0-9-1. If converting its AMQP 1.0 head
+// yields the same 0-9-1 properties, m becomes an envelope, so that consumers of either protocol receive what the
+// source would have delivered.
 func resolveDoubt(m *forward.Message, head []byte, offset int64) error {
 	var stored queue.Message
 	if new(format10.Incoming).Read(withData(head, nil), &stored) != nil {
@@ -149,7 +150,7 @@ func resolveDoubt(m *forward.Message, head []byte, offset int64) error {
 	for i, encoded := range [][]byte{m.Properties, format10.Properties091(&stored)} {
 		p, err := wire.ParseProperties(encoded)
 		if err != nil {
-			return nil // no conversion produces that
+			return nil // a conversion never produces invalid properties
 		}
 		for _, name := range []string{deliveryCount, acquiredCount, streamOffset, sentTime} {
 			delete(p.Headers, name)

@@ -52,7 +52,7 @@ func TestEnvelopeCannotHideAUserID(t *testing.T) {
 	}
 }
 
-// RabbitMQ gives an MQTT message's correlation data and response topic other forms in each protocol.
+// RabbitMQ represents an MQTT message's correlation data and response topic differently in the two AMQP versions.
 func TestMQTTMessageIsNotTakenForAMQP10(t *testing.T) {
 	fields := wire10.Properties{CorrelationID: wire10.AppendBinary(nil, []byte("c")), ReplyTo: wire10.AppendString(nil, "/exchanges/amq.topic/r")}
 	d := parse10(0, withData(fields.Append(nil), nil))

@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-// origin classifies a message by what its AMQP 1.0 form reveals about the publisher's protocol. The highest class of
-// any field applies.
+// origin classifies the publisher's protocol, as inferred from a message's AMQP 1.0 form. Each field is classified
+// separately, and the message gets the highest value.
 type origin uint8
 
 const (
@@ -88,7 +88,7 @@ func valueOrigin(v wire10.Raw) (o origin) {
 	case wire10.TypeTimestamp:
 		t, _ := v.Timestamp()
 		return native.when(t%1000 != 0 && -maxTime < t && t < maxTime)
-	case wire10.TypeBinary, wire10.TypeString: // both become a long string, whose content then decides its type
+	case wire10.TypeBinary, wire10.TypeString: // both become a 0-9-1 long string; converting back infers the type from the content
 		b, _ := v.Bytes()
 		isText := utf8.Valid(b) && bytes.IndexByte(b, 0) < 0
 		return doubtful.when(isText != (v.Type() == wire10.TypeString))

@@ -13,7 +13,7 @@ const (
 	pollInterval = 100 * time.Millisecond
 	// maxPlanBytes limits a preview that has grown beyond one batch. An entry's size is entryBytes plus its head.
 	maxPlanBytes, entryBytes = 64 << 20, 64
-	// maxFruitless limits the consecutive previews that lead to no forwarded message.
+	// maxFruitless limits the number of consecutive previews without a forwarded message.
 	maxFruitless = 5
 )
 
@@ -50,7 +50,7 @@ func entryFor(d *delivery) entry {
 type planner struct {
 	q     *Queue
 	batch int
-	plan  []entry // the front of the queue
+	plan  []entry // the messages at the front of the queue
 }
 
 // run returns io.EOF after Cancel.
@@ -99,8 +99,8 @@ func undoRotation(plan []entry) []entry {
 	return plan
 }
 
-// preview reads n messages over AMQP 1.0, or a batch if n is 0, and returns those that it requeued. If first is set,
-// the messages are next in order, and the leading native ones are forwarded immediately.
+// preview reads n messages over AMQP 1.0 (one batch if n is 0), and returns the requeued ones. `first` means that no
+// other message precedes them, so any native AMQP 1.0 messages at the start are forwarded immediately.
 func (p *planner) preview(ctx context.Context, n int, first bool) (plan []entry, err error) {
 	seen, planBytes, redelivered := 0, 0, p.q.cfg.Rotates
 	credit := func() int {

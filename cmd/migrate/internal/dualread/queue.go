@@ -15,22 +15,22 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/wait"
 )
 
-// maxHeldBytes limits the messages that are held back until their consumer has read its whole batch.
+// maxHeldBytes limits the total size of the messages buffered until a consumer has read its whole batch.
 const maxHeldBytes = 16 << 20
 
-// Queue is a forward.Source for a classic or quorum queue. It attaches the next consumer only when all messages of
-// the last one are acknowledged, so the caller must not delay acknowledgements.
-// It requeues messages, so the queue must not have a delivery limit that they can reach.
+// Queue is a forward.Source for a classic or quorum queue. It attaches the next consumer only after all of the
+// previous consumer's messages are acknowledged, so the caller must not delay acknowledgements.
+// It requeues messages, so any delivery limit on the source queue must be too high for them to reach.
 type Queue struct {
 	cfg      Config
-	out      chan []forward.Message // closed when reading has ended with err
+	out      chan []forward.Message // closed when reading ends; err holds the reason
 	err      error
 	canceled chan struct{}
 	cancel   func()
 	abort    context.CancelFunc
 	idle     atomic.Bool
 
-	// These belong to the reading goroutine until it has closed out.
+	// The reading goroutine owns these fields until it closes the out channel.
 	current   consumer
 	sent      int // number of messages forwarded from the current consumer
 	forwarded int
@@ -57,7 +57,8 @@ func (q *Queue) Open(ctx context.Context, prefetch int, _ bool) (forward.Source,
 	return q, nil
 }
 
-// Idle reports whether the last attempt found no message. The queue's own count is also 0 during a preview.
+// Idle reports whether the last read found no message. The queue's message count cannot show this, because the count
+// also drops to 0 during a preview.
 func (q *Queue) Idle() bool { return q.idle.Load() }
 
 // Receive implements forward.Source.
@@ -96,8 +97,8 @@ func (q *Queue) Close(ctx context.Context) error {
 	return q.detach(ctx)
 }
 
-// visit reads a consumer's batch, and forwards the messages that the take callback accepts. It returns when the source
-// has requeued the others, or with io.EOF after Cancel.
+// visit reads one batch from a consumer, and forwards the messages that the take callback accepts. It returns once the
+// source has requeued the remaining messages. After Cancel, it returns io.EOF.
 func (q *Queue) visit(ctx context.Context, attach func(ready int) (consumer, error), take func(*delivery) (bool, error)) error {
 	select {
 	case <-q.canceled:
@@ -116,7 +117,7 @@ func (q *Queue) visit(ctx context.Context, attach func(ready int) (consumer, err
 	}
 	q.current, q.sent = c, 0
 
-	// A session that fails cannot acknowledge anything, so forwarding its messages early would duplicate them.
+	// Buffer the messages. If the session fails, they cannot be acknowledged, so any already forwarded would be duplicated.
 	var held []delivery
 	heldBytes, requeued := 0, false
 	readErr := c.read(ctx, func(d delivery) error {
@@ -135,7 +136,7 @@ func (q *Queue) visit(ctx context.Context, attach func(ready int) (consumer, err
 		if !errors.Is(readErr, errSessionFailed) || q.sent > 0 {
 			return fmt.Errorf("cannot read its next messages: %v", readErr) // %v, so that the planner does not continue
 		}
-		_ = c.Close(ctx) // repeats readErr
+		_ = c.Close(ctx) // would only return readErr again
 		q.current, held, requeued = nil, nil, true
 	}
 	if err := q.send(ctx, held); err != nil {
@@ -202,7 +203,7 @@ func (q *Queue) detach(ctx context.Context) error {
 	return cmp.Or(c.Ack(tags), c.Close(ctx))
 }
 
-// awaitReady waits for a requeue, which the source performs after it has confirmed the end of a consumer.
+// awaitReady waits until messages are requeued. The source requeues them only after confirming that a consumer closed.
 func (q *Queue) awaitReady(ctx context.Context, want int) error {
 	for deadline, delay := time.Now().Add(patience), time.Millisecond; ; delay *= 2 {
 		if ready, err := q.cfg.countReady(ctx); err != nil || ready >= want || time.Now().After(deadline) {

@@ -37,7 +37,7 @@ type streamSource struct {
 	forward.Source
 	cfg Config
 
-	mu     sync.Mutex // orders Receive and Close
+	mu     sync.Mutex // serializes Receive and Close
 	next   int64
 	second forward.Source // nil until it is needed
 	ahead  []forward.Message
@@ -70,7 +70,8 @@ func (s *streamSource) complete(ctx context.Context, d *delivery) error {
 			}
 			return nil
 		}
-		// RabbitMQ cannot convert some later message. Its streams store the AMQP 1.0 form, so that form is complete.
+		// An internal error means that RabbitMQ cannot convert a later message to AMQP 0-9-1. Continue over AMQP 1.0
+		// only, which loses nothing because RabbitMQ's streams store that form.
 		s.only10 = s.cfg.RabbitMQ && amqpclient.HasCode(err, wire.InternalError)
 		if !s.only10 {
 			return err

@@ -5,7 +5,7 @@ import (
 	"errors"
 )
 
-// previewAround makes a plan for a batch in which a message has ended the AMQP 1.0 session.
+// previewAround plans a batch that contains an unconvertible message, which made the AMQP 1.0 session fail.
 func (p *planner) previewAround(ctx context.Context) error {
 	ready, err := p.q.cfg.countReady(ctx)
 	if err != nil {
@@ -32,7 +32,7 @@ func (p *planner) previewAround(ctx context.Context) error {
 	return err
 }
 
-// preview091 is the counterpart of preview. It finds the messages that AMQP 1.0 cannot deliver.
+// preview091 is like preview, but reads over AMQP 0-9-1. It finds the messages that AMQP 1.0 cannot deliver.
 func (p *planner) preview091(ctx context.Context, n int, first bool) (plan []entry, err error) {
 	attach := func(int) (consumer, error) {
 		source, err := p.q.cfg.dial091(ctx, nil, n)
@@ -52,8 +52,8 @@ func (p *planner) preview091(ctx context.Context, n int, first bool) (plan []ent
 	return plan, err
 }
 
-// previewSingly makes a plan for n messages that neither protocol can read together. It reads one at a time over
-// AMQP 1.0, so a failure shows which message needs AMQP 0-9-1.
+// previewSingly plans n messages that cannot be read as one batch over either protocol. It reads them one at a time
+// over AMQP 1.0, so that a failure identifies the message that needs AMQP 0-9-1.
 func (p *planner) previewSingly(ctx context.Context, n int) error {
 	for p.plan = nil; n > 0; n-- {
 		err := p.q.visit(ctx, p.attach10(ctx, func() int { return min(n, 1) }), func(d *delivery) (bool, error) {

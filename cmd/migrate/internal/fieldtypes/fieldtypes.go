@@ -1,8 +1,8 @@
-// Package fieldtypes recovers the types of arguments from the JSON of RabbitMQ's HTTP API.
+// Package fieldtypes recovers the AMQP types of arguments from the JSON of RabbitMQ's HTTP API.
 //
-// That JSON is ambiguous. A void value is the text "undefined", a timestamp is an integer, and the decimal 1.50 is
-// 2.15, which stands for the scale 2 and the digits 150. However, the properties_key of a binding ends with a hash of
-// its typed arguments, so the right reading can be found by trying each one.
+// That JSON is ambiguous. A void value appears as "undefined", a timestamp as an integer, and the decimal 1.50 as
+// 2.15 (scale 2, digits 150). However, a binding's properties_key ends with a hash of its typed arguments, so the
+// package tries each possible interpretation, called a reading, until the hash matches.
 package fieldtypes
 
 import (
@@ -18,11 +18,11 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-// maxSteps bounds the search for one table, and keeps the chance that a wrong reading has the same hash below 1 in 20,000.
+// maxSteps bounds the search for one table. It keeps the chance of a false hash match below 1 in 20,000.
 const maxSteps = 200_000
 
-// Recover returns the arguments of a binding with their types. They must come from spec.ParseJSON.
-// It returns false if it finds no reading that has the hash in propertiesKey.
+// Recover returns a binding's arguments with their AMQP types. The input must come from spec.ParseJSON.
+// Recover returns false if it finds no combination of types that matches the hash in propertiesKey.
 func Recover(arguments map[string]any, propertiesKey string) (wire.Table, bool) {
 	_, encoded, _ := strings.Cut(propertiesKey, "~")
 	sum, err := base64.RawURLEncoding.DecodeString(encoded)
@@ -61,10 +61,10 @@ func Guess(value any) (typed any, certain bool) {
 	}
 	n, _ := all[0].value.(int64)
 	isDecimal := func(r reading) bool { return r.kind == "decimal" }
-	return all[0].value, value != "undefined" && !slices.ContainsFunc(all, isDecimal) && (n < 1e9 || n > 4e9) // a time from 2001 to 2096
+	return all[0].value, value != "undefined" && !slices.ContainsFunc(all, isDecimal) && (n < 1e9 || n > 4e9) // integers in between could be timestamps (2001 to 2096)
 }
 
-// search tries readings depth-first. Each method stores a reading and passes the hash on to next, until that returns true.
+// search is a depth-first search. Each method tries readings in turn, passing each hash to next() until it returns true.
 type search struct{ steps int }
 
 // table tries every order of the names unless sorted is set, because RabbitMQ sorts only the outermost table.

@@ -5,8 +5,8 @@ import (
 	"math"
 )
 
-// hash is the state of erlang:phash2, whose results are the same in all Erlang releases. The function feeds the parts
-// of a term from left to right into Bob Jenkins's lookup2, with a different multiple of golden for each type.
+// hash is the state of erlang:phash2, which is stable across Erlang releases. phash2 feeds the parts of a term from
+// left to right into Bob Jenkins's lookup2, using a different multiple of the golden ratio constant for each type.
 type hash uint32
 
 const golden = 0x9e3779b9

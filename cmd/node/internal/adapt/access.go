@@ -45,9 +45,9 @@ func (a Admission) MaxChannels(user string) (limit int, limited bool) {
 // loginLeaseWait is how long a login waits for the metadata lease.
 const loginLeaseWait = time.Second
 
-// LeasedLogins lets a node that was paused or partitioned catch up before it checks
-// credentials. If it cannot, the login proceeds with the users that the node has, because
-// operators need to reach such a node. AMQP operations check the lease again.
+// LeasedLogins delays a login until a node that was paused or partitioned has caught up. If the node
+// cannot catch up, the login uses the node's possibly stale user data, because operators must still be
+// able to log in. AMQP operations check the metadata lease again.
 type LeasedLogins struct {
 	*auth.Checker
 	Meta   *meta.Meta

@@ -24,7 +24,7 @@ type Queues struct {
 
 func (q Queues) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, sink core.Deliveries) (core.Subscription, error) {
 	s, err := q.Edge.Subscribe(ctx, id, c, sink)
-	for tries := 0; errors.Is(err, leader.ErrDying) && tries < 100; tries++ { // outlasts the leader's pending deletion state
+	for tries := 0; errors.Is(err, leader.ErrDying) && tries < 100; tries++ { // retry for longer than a queue can stay pending deletion
 		select {
 		case <-ctx.Done():
 			return nil, err
@@ -33,7 +33,7 @@ func (q Queues) Subscribe(ctx context.Context, id queue.ID, c leader.Consumer, s
 		}
 	}
 	if errors.Is(err, leader.ErrNoQueue) {
-		if _, cerr := q.Definitions.Counts(ctx, id); cerr != nil { // creates the queue in its group if it is defined
+		if _, cerr := q.Definitions.Counts(ctx, id); cerr != nil { // as a side effect, Counts creates a defined queue in its group
 			return nil, cerr
 		}
 		s, err = q.Edge.Subscribe(ctx, id, c, sink)
@@ -83,8 +83,8 @@ func (p DeadLetterPublisher) Publish(ctx context.Context, to []queue.ID, m *queu
 	return p.Edge.Publish(ctx, to, m, confirm.Receipt{Confirms: &deadLetterConfirm{done}})
 }
 
-// deadLetterConfirm receives the confirm of one dead-lettered message. It is used as a pointer because an edge compares
-// receivers.
+// deadLetterConfirm receives the confirm of one dead-lettered message. Use it by pointer, because the edge compares
+// confirm receivers and a struct with a func field is not comparable.
 type deadLetterConfirm struct{ done func(error) }
 
 func (c *deadLetterConfirm) Confirmed(_ []uint64, err error) { c.done(err) }

@@ -17,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/cluster/meta"
 )
 
-// Clients reads from the broker core. Operators can reach a node before its core exists, and then see no clients.
+// Clients gets its data from the broker core. During startup, before the core exists, it reports no clients.
 type Clients struct {
 	Broker atomic.Pointer[core.Broker] // nil until clients are served
 

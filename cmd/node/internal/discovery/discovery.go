@@ -23,8 +23,8 @@ type Plan struct {
 	Seeded  bool           // search for a cluster before forming a single-node one
 	Joining bool           // a join_cluster command is in progress
 	Saved   []datadir.Seed // the seeds found in the data directory at startup
-	// Cluster is the ID that the node gossips until it belongs to a cluster. It keeps other clusters that remember the
-	// node's address from adding the node.
+	// Cluster is the cluster ID that the node gossips until it joins a cluster. This prevents a different cluster that
+	// still remembers the node's address from adding the node.
 	Cluster string
 }
 

@@ -1,4 +1,4 @@
-// Package diskwatch detects disk stalls and moves leadership off the node while one lasts.
+// Package diskwatch detects disk stalls and moves leadership to other nodes while the disk is stalled.
 package diskwatch
 
 import (
@@ -18,8 +18,8 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 )
 
-// snapshotStallThreshold is higher than the default because one fsync of a large snapshot can
-// take seconds on a healthy disk, and no confirm waits for it.
+// snapshotStallThreshold is higher than the default because syncing a large snapshot can take
+// seconds on a healthy disk, and does not delay publisher confirms.
 const snapshotStallThreshold = 10 * time.Second
 
 // ErrStalled reports a disk stall.
@@ -90,7 +90,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 
 // OpenSnapshots opens the snapshots of a queue group.
 func (w *Watcher) OpenSnapshots(group uint64) (raft.SnapshotStore, error) {
-	w.Snapshots.Begin() // creates the directory and removes unfinished snapshots
+	w.Snapshots.Begin() // opening the store creates its directory and removes unfinished snapshots
 	defer w.Snapshots.End()
 	store, err := w.cfg.OpenSnapshots(group)
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package endpoints holds a node's listeners, suspends and resumes those for clients, and describes them to operators.
+// Package endpoints holds a node's listeners, lists them for operators, and suspends and resumes the client listeners.
 package endpoints
 
 import (
@@ -43,7 +43,7 @@ type Set struct {
 // New returns a Set.
 func New(cfg Config) *Set { return &Set{cfg: cfg} }
 
-// OpenAMQP opens the comma-separated addresses for AMQP clients. One of plain and secure may be "".
+// OpenAMQP opens the plain and TLS AMQP listeners. Each argument is a comma-separated address list; one may be empty.
 func (e *Set) OpenAMQP(plain, secure string) (err error) {
 	listen := e.cfg.Sockets.Wrap(e.cfg.Listen)
 	if secure != "" {
@@ -64,7 +64,7 @@ func (e *Set) OpenAMQP(plain, secure string) (err error) {
 	return nil
 }
 
-// CloseAMQP closes the AMQP listeners. They are already closed if they were ever served.
+// CloseAMQP closes the AMQP listeners. This matters only if they were never served, because serving also closes them.
 func (e *Set) CloseAMQP() {
 	if e.amqp != nil {
 		e.amqp.Close()
@@ -86,7 +86,7 @@ func (e *Set) AMQP(proxy listener.ProxyProtocol) []listener.Endpoint {
 	return list
 }
 
-// LogStarted logs the AMQP addresses in RabbitMQ's words, which scripts wait for.
+// LogStarted logs the AMQP addresses with the same message as RabbitMQ, because scripts wait for that line.
 func (e *Set) LogStarted() {
 	e.cfg.Logger.Info("started TCP listener on " + e.AMQPAddr())
 	if e.amqpTLS != nil {
@@ -153,7 +153,7 @@ func (e *Set) Listeners() (list []management.Listener) {
 	return list
 }
 
-// socketOptions returns a listener's options under RabbitMQ's names, without those that are left to the kernel.
+// socketOptions returns a listener's options under RabbitMQ's names, omitting options that use the kernel's default.
 func socketOptions(protocol string, port int, s listener.SocketOptions) any {
 	options := map[string]any{"nodelay": true, "keepalive": true} // package net sets both on accepted sockets
 	switch {

@@ -36,7 +36,7 @@ func (c Cluster) Standing() xmpp.Standing {
 	return s
 }
 
-// Announce notifies the peers whether this node's gateway is connected.
+// Announce tells the peers whether this node's gateway is connected to the XMPP server.
 func (c Cluster) Announce(connected bool) {
 	c.Flags.XMPPConnected.Store(connected)
 	c.Flags.Announce(nil)

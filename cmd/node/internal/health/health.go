@@ -37,7 +37,7 @@ type Config struct {
 	CaughtUp               func(context.Context) bool // reports whether the local replicas are up to date
 }
 
-// Checker tracks how far a node has started.
+// Checker tracks a node's startup progress and answers its probes.
 type Checker struct {
 	cfg               Config
 	serving, caughtUp atomic.Bool
@@ -60,8 +60,8 @@ func (c *Checker) Started() error {
 	return nil
 }
 
-// Readiness is the check behind /healthz/ready. It returns nil if clients may be sent to this node
-// and a rolling restart may go on to the next node.
+// Readiness implements /healthz/ready. It returns nil if this node can take client traffic
+// and a rolling restart may proceed to the next node.
 func (c *Checker) Readiness() error {
 	switch {
 	case !c.serving.Load():
@@ -80,8 +80,8 @@ func (c *Checker) Readiness() error {
 	return nil
 }
 
-// hasCaughtUp reports whether the node's replicas have caught up at least once since it started. A rolling restart
-// waits for that. Later lag under load does not make the node unready.
+// hasCaughtUp reports whether the node's replicas have caught up at least once since startup, which is what a rolling
+// restart waits for. Falling behind later, under load, does not make the node unready.
 func (c *Checker) hasCaughtUp() bool {
 	if c.caughtUp.Load() {
 		return true

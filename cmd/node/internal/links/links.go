@@ -77,8 +77,8 @@ func (l *Links) Collect(f *metrics.Families) {
 // workerDrainWait bounds how long draining waits for shovels and federation links to leave the node.
 const workerDrainWait = 3 * time.Second
 
-// AwaitMoved lets the shovels and federation links of a drained node finish their messages. Closing their
-// local connections first would duplicate the messages in flight.
+// AwaitMoved waits for a drained node's shovels and federation links to finish their in-flight messages.
+// Closing their local connections any earlier would duplicate those messages.
 func (l *Links) AwaitMoved(ctx context.Context) {
 	if workers := l.Supervisor(); workers != nil {
 		ctx, cancel := context.WithTimeout(ctx, workerDrainWait)

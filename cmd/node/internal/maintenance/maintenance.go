@@ -67,7 +67,7 @@ func (d *Drainer) Drain(ctx context.Context) error {
 func (d *Drainer) Revive(ctx context.Context) error {
 	d.cfg.Logger.Info("this node is being revived from maintenance (drain) mode")
 	d.cfg.Ineligible.Set(nodestate.Maintenance, false)
-	if d.importPending.Load() { // import after queues can be placed here, but before clients connect
+	if d.importPending.Load() { // import once this node can host queues, but before clients connect
 		if err := d.cfg.Meta.Maintain(ctx, false); err != nil {
 			return err
 		}
@@ -79,8 +79,8 @@ func (d *Drainer) Revive(ctx context.Context) error {
 	return errors.Join(d.cfg.Endpoints.Resume(), d.cfg.Meta.Maintain(ctx, false))
 }
 
-// StayInMaintenance keeps a node that was reset in the state that stop_app left it in. Its definitions are imported only
-// when it is revived, because a node with definitions is not empty and cannot join a cluster.
+// StayInMaintenance keeps a node in maintenance mode after a reset, as stop_app left it. The definitions import is
+// deferred until Revive, because only an empty node can join a cluster.
 func (d *Drainer) StayInMaintenance(ctx context.Context) error {
 	d.importPending.Store(true)
 	if err := d.cfg.Meta.Maintain(ctx, true); err != nil {
@@ -104,8 +104,8 @@ func (d *Drainer) withdraw(ctx context.Context) {
 	d.TransferLeadership(ctx).Report(d.cfg.Logger, slog.LevelWarn)
 }
 
-// Run keeps a drained node drained, and keeps a node with a disk alarm from leading. It must repeat, because a
-// handshake may complete late, the node may win an election, or another node's disk alarm may clear.
+// Run periodically removes clients and leaderships from a drained node, and leaderships from a node with a disk alarm.
+// Once is not enough: a handshake may complete late, the node may win an election, or a peer's disk alarm may clear.
 func (d *Drainer) Run(ctx context.Context) error {
 	for {
 		select {
@@ -122,8 +122,8 @@ func (d *Drainer) Run(ctx context.Context) error {
 	}
 }
 
-// transferQueueGroups transfers the leadership of queue groups during a disk alarm. The meta group may stay, because it writes
-// little.
+// transferQueueGroups transfers the leadership of queue groups during a disk alarm. The node may keep leading the
+// meta group, which writes little data.
 func (d *Drainer) transferQueueGroups(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()

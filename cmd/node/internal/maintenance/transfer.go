@@ -8,17 +8,17 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 )
 
-// stallCheck is how often a wait for Raft checks whether the disk has stalled.
+// stallCheck is how often to check for a disk stall while waiting for Raft.
 const stallCheck = 200 * time.Millisecond
 
-// Untransferred is the leadership that could not be transferred.
+// Untransferred records the groups whose leadership could not be transferred.
 type Untransferred struct {
 	groups int
 	meta   error
 }
 
-// TransferLeadership transfers all leadership to other nodes, if there are any. Raft does not respond while the disk is
-// stalled, so it then returns at once and leaves the work to package diskwatch.
+// TransferLeadership transfers all leaderships to other nodes, if there are any. During a disk stall, Raft does not
+// respond, so TransferLeadership returns immediately and leaves the transfers to package diskwatch.
 func (d *Drainer) TransferLeadership(ctx context.Context) Untransferred {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
@@ -40,8 +40,8 @@ func (d *Drainer) TransferLeadership(ctx context.Context) Untransferred {
 	return Untransferred{}
 }
 
-// TransferFailureLevel returns the log level for leadership that could not be transferred at shutdown. It is not a warning
-// if the whole cluster is stopping.
+// TransferFailureLevel returns the log level for failed leadership transfers at shutdown. Such failures are not
+// logged as warnings if the whole cluster is stopping.
 func (d *Drainer) TransferFailureLevel() slog.Level {
 	for _, m := range d.cfg.View.Members() {
 		if m.ID != d.cfg.View.Self().Node && m.Alive && !d.cfg.View.Announced(m.ID, nodestate.FlagShuttingDown) {

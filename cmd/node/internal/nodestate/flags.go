@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/cluster/log/stall"
 )
 
-// These flags are announced to peers in the same word as the resource alarms (alarm.Kind). Versions that do not
-// know a flag ignore it.
+// These flags are sent to peers in the same uint32 as the resource alarm bits (alarm.Kind). Older versions
+// ignore unknown flags.
 const (
 	FlagShuttingDown   uint32 = 1 << 31 // the node is stopping and accepts no leadership
 	FlagDiskStalled    uint32 = 1 << 30
@@ -22,13 +22,13 @@ type Flags struct {
 
 	send  func(uint32)
 	disk  func() stall.State
-	peers sync.Map // ServerID to the uint32 that the peer announced last
+	peers sync.Map // each peer's latest flags (uint32), keyed by ServerID
 
 	mu     sync.Mutex // keeps announcements in order
 	alarms uint32     // the latest resource alarms and FlagShuttingDown
 }
 
-// NewFlags returns Flags that reach the peers through send.
+// NewFlags returns a Flags that calls send to broadcast to the peers.
 func NewFlags(send func(uint32), disk func() stall.State) *Flags {
 	return &Flags{send: send, disk: disk}
 }
@@ -42,7 +42,7 @@ func (f *Flags) PeerHas(serverID string, flags uint32) bool {
 	return ok && announced.(uint32)&flags != 0
 }
 
-// Announce sends the alarms and the state of the disk and of the XMPP gateway to all peers. With nil, the alarms are unchanged.
+// Announce sends the alarm, disk and XMPP gateway state to all peers. If alarms is nil, the previous value is reused.
 func (f *Flags) Announce(alarms *uint32) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -22,8 +22,8 @@ type Ineligibility struct {
 	reasons Reason
 }
 
-// NewIneligibility returns an empty set of reasons. Each Set calls yield with true if any reason remains, and false
-// otherwise.
+// NewIneligibility returns an empty set of reasons. Every call to Set invokes the callback, passing true if at least
+// one reason still applies.
 func NewIneligibility(yield func(bool)) *Ineligibility { return &Ineligibility{yield: yield} }
 
 // Set adds or removes a reason.

@@ -30,14 +30,14 @@ func (b Balancer) SpreadLeaders(ctx context.Context, loads map[uint64]management
 	return leaders, err
 }
 
-// Transfer moves the leadership of a group if this node has it.
+// Transfer transfers a group's leadership to the named node, if this node is the current leader.
 func (b Balancer) Transfer(group uint64, to string) {
 	if id := b.running(to).ID; id != "" {
 		b.Host.Transfer(group, id)
 	}
 }
 
-// Ineligible says why a node cannot lead.
+// Ineligible returns the reason why a node cannot lead, or "" if it can.
 func (b Balancer) Ineligible(name string) string {
 	switch node := b.running(name); {
 	case node.ID == "":

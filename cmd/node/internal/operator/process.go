@@ -80,7 +80,7 @@ func read(name string) uint64 {
 	return s[0].Value.Uint64()
 }
 
-// Sample returns only the statistics that Node returns.
+// Sample is like Node, but returns only the statistics.
 func (p *Process) Sample() []uint64 { return machineRow(p.Alarms.Status(), p.Clients.Count()) }
 
 // machineRow returns the process's statistics in the order of observe.NodeSchema.

@@ -22,7 +22,7 @@ type Queues struct {
 	leaders *view.LeaderCache
 }
 
-// NewQueues returns Queues with a leader cache of their own.
+// NewQueues returns a Queues with its own leader cache.
 func NewQueues(q adapt.Queues, v *view.View) Queues { return Queues{q, v, &view.LeaderCache{View: v}} }
 
 // Place returns the node names of a queue's leader and replicas.

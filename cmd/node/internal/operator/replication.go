@@ -72,7 +72,7 @@ func (r *Replication) Sight() management.Sight {
 	return s
 }
 
-// silence is how long an idle follower may go without responding.
+// silence is how long an idle follower may go without responding before it is reported as silent.
 const silence = 3 * time.Second
 
 // silentSince returns the time of a silent follower's last response, or of the election if it never responded. It

@@ -17,7 +17,8 @@ import (
 )
 
 const (
-	// eventExchangeWait is how long enabling the plugin waits for its exchange. A new cluster needs a moment to reach its level.
+	// eventExchangeWait limits the wait for the exchange when the plugin is enabled. A new cluster must first raise its
+	// level.
 	eventExchangeWait  = 3 * time.Second
 	eventExchangePoll  = 50 * time.Millisecond
 	eventExchangeRetry = 5 * time.Second
@@ -56,7 +57,7 @@ func (e *EventExchange) Watch() {
 	e.cfg.Meta.WatchGroups(func([]meta.GroupInfo) { wait.Signal(e.check) }) // also called when the level rises
 }
 
-// PluginsChanged turns events on or off. It returns when the exchange exists, unless that takes too long.
+// PluginsChanged turns events on or off. When turning them on, it waits up to eventExchangeWait for the exchange.
 func (e *EventExchange) PluginsChanged(running []string) {
 	enabled := slices.Contains(running, plugins.EventExchange)
 	if changed := e.cfg.Outboxes.Events.SetEnabled(enabled); !changed || !enabled {
@@ -84,7 +85,7 @@ func (e *EventExchange) PluginsChanged(running []string) {
 	}
 }
 
-// Run declares the exchange when the cluster level rises or its virtual host is created again.
+// Run declares the exchange when the cluster level rises or the exchange's virtual host is re-created.
 func (e *EventExchange) Run(ctx context.Context) error {
 	var retry <-chan time.Time
 	for {

@@ -33,7 +33,7 @@ type LogExchange struct {
 const logExchangeCheck = 5 * time.Second
 
 // Run publishes log lines until ctx ends. As in RabbitMQ, they go to a topic exchange in the default virtual
-// host, with the level as the routing key. A line is dropped if it is unroutable or would have to wait.
+// host, with the log level as the routing key. A line is dropped if it is unroutable or publishing would block.
 func (l LogExchange) Run(ctx context.Context) error {
 	ticker := time.NewTicker(logExchangeCheck)
 	defer ticker.Stop()
@@ -85,6 +85,6 @@ func (l LogExchange) publish(line *logs.Line) {
 		return
 	}
 	m := queue.Message{Exchange: topology.LogExchange, RoutingKey: line.Level, Properties: properties, Body: line.Text, TTL: queue.NoTTL}
-	// Logging a failure would only produce another line that fails.
+	// Ignore the error: logging it would produce another log line that also fails to publish.
 	_ = l.Edge.Publish(noWait, deadletter.Queues(l.Routes, l.VHost, m.Exchange, &m), &m, confirm.Receipt{MayFail: true})
 }

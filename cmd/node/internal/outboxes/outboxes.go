@@ -28,7 +28,7 @@ func New(node, eventVHost string, maxPropertyBytes int) *Outboxes {
 	return &Outboxes{Events: outbox.NewEvents(eventVHost, maxPropertyBytes), Firehose: outbox.NewFirehose(node, maxPropertyBytes), node: node}
 }
 
-// Targets returns the destinations for events and traces. Events ignore alarms, because they report them.
+// Targets returns the destinations for events and traces. Alarms do not block events, because events report alarms.
 func Targets(routes *routing.Table, e *edge.Edge, alarms *alarm.Alarms) (forEvents, forTraces outbox.Target) {
 	forEvents = outbox.Target{
 		Route: func(vhost string, m *queue.Message) []queue.ID {

@@ -76,8 +76,8 @@ func (i *Importer) Import(ctx context.Context) error {
 	return i.Meta.SetImported(ctx, digest)
 }
 
-// ensureVHost creates the default virtual host if neither the cluster nor the definitions have a virtual host. RabbitMQ
-// would refuse such definitions, or have no virtual host that clients can use.
+// ensureVHost creates the default virtual host if neither the cluster nor the definitions files have one. In this
+// case, RabbitMQ would either reject the definitions or start without a usable virtual host.
 func (i *Importer) ensureVHost(ctx context.Context, files []File) error {
 	for _, f := range files {
 		var content struct {
@@ -100,7 +100,7 @@ func (i *Importer) ensureVHost(ctx context.Context, files []File) error {
 	return nil
 }
 
-// awaitLeaderImport waits while the cluster has imported nothing and another node leads.
+// awaitLeaderImport waits for the meta leader to finish the cluster's first import, unless this node is the leader.
 func (i *Importer) awaitLeaderImport(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, importWait)
 	defer cancel()
@@ -131,8 +131,8 @@ func Decode(files []File) ([]File, error) {
 	return decoded, nil
 }
 
-// importFiles imports the files in order. Entries that fail are logged and do not stop the node,
-// unless nothing was usable, or another file could grant the access that a failed entry restricts.
+// importFiles imports the files in order. A failed entry is normally only logged. It stops the node if no entry at
+// all was accepted, or if the entry restricts access and there are other files, which might grant that access.
 func importFiles(logger *slog.Logger, files []File, importFile func(File) error) error {
 	var unusable []error
 	for _, f := range files {

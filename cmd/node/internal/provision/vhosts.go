@@ -1,5 +1,5 @@
-// Package provision creates the definitions that a node's configuration asks for: imported files, and the defaults of
-// new virtual hosts.
+// Package provision creates the definitions specified in a node's configuration. It imports definitions files and
+// applies defaults to new virtual hosts.
 package provision
 
 import (

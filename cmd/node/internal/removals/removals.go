@@ -1,7 +1,7 @@
-// Package removals turns the ledger entries of the queues that a node leads into the node's metrics and warnings.
+// Package removals produces metrics and warnings about messages removed from the queues that this node leads.
 //
-// A queue's own ledger is replicated state and ends with the queue. These totals start at zero with each process, as
-// Prometheus expects, and include deleted queues.
+// The counts come from each queue's ledger, which is replicated and is deleted with the queue. In contrast, this
+// package's totals restart at zero with the process, as Prometheus expects, and include deleted queues.
 package removals
 
 import (
@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/stats"
 )
 
-// unroutableAfterDelay is the reason of a message that leaves a delayed exchange and matches no queue.
+// unroutableAfterDelay is the removal reason for a message that leaves a delayed exchange and matches no queue.
 const unroutableAfterDelay = "unroutable_after_delay"
 
 // Recorder counts the removals on one node. It is safe for concurrent use.
@@ -82,7 +82,7 @@ func (r *Recorder) countAsRabbitMQ(s *queue.Settings, c queue.Counter, n uint64)
 	r.stats.AddDeadLetters(queueType, strategy, death, int(n))
 }
 
-// Collect adds the node's totals. toDeletedQueues is how many of its publishes found their queue deleted.
+// Collect adds the node's totals. toDeletedQueues is the number of messages this node published to deleted queues.
 func (r *Recorder) Collect(f *metrics.Families, toDeletedQueues uint64) {
 	for c := range queue.ClassDiscarded.Counters {
 		f.Counter("warren_messages_discarded_total", "Messages removed from queues without being acknowledged, moved or dead-lettered, by reason.",

@@ -10,16 +10,16 @@ import (
 )
 
 const (
-	// gatherTime is how long a warning waits, so that it covers a whole burst.
+	// gatherTime is how long a warning is delayed, so that one warning covers a whole burst of removals.
 	gatherTime = time.Second
 	// repeatInterval is the minimum time between two warnings for one queue and reason.
 	repeatInterval = time.Minute
-	// maxSubjects limits the queues and reasons that are tracked. Further queues share one warning per reason.
+	// maxSubjects limits the number of tracked (queue, reason) pairs. Further queues share one warning per reason.
 	maxSubjects = 100
 )
 
-// warningFor returns the log message for a discard that the user probably did not intend, and otherwise "".
-// A TTL, a length limit, a rejection and a purge are requests to discard.
+// warningFor returns the log message for a discard that the user probably did not intend, or "" otherwise.
+// Discards due to a TTL, a length limit, a rejection or a purge are considered intentional.
 func warningFor(s *queue.Settings, c queue.Counter) string {
 	switch c {
 	case queue.DiscardedDeliveryLimit:
@@ -40,7 +40,7 @@ func warningFor(s *queue.Settings, c queue.Counter) string {
 	}
 }
 
-// subject is the queue and reason of a warning. Without a queue, it stands for all queues beyond maxSubjects.
+// subject identifies a warning by queue and reason. An empty queue name stands for all queues beyond maxSubjects.
 type subject struct{ text, reason, vhost, queue string }
 
 type tally struct {

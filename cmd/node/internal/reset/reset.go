@@ -1,5 +1,5 @@
-// Package reset implements RabbitMQ's reset and join_cluster. Both end in the same way: the node stops, its data
-// directory is emptied, and the same process starts it again as a new server, which is drained until start_app.
+// Package reset implements RabbitMQ's reset and join_cluster. Both commands stop the node, empty its data directory,
+// and restart it in the same process with a new identity. The node stays in maintenance mode until start_app.
 package reset
 
 import (
@@ -54,7 +54,7 @@ type Resetter struct {
 // pendingReset is a reset or join command that has been accepted.
 type pendingReset struct {
 	then    datadir.Plan
-	ifEmpty bool // the directory is not marked yet, because data can still be created until the node has stopped
+	ifEmpty bool // reset only if the node is still empty after it stops; Finish then marks the directory
 }
 
 // New returns a Resetter.
@@ -63,8 +63,8 @@ func New(cfg Config) *Resetter { return &Resetter{cfg: cfg} }
 // Pending reports whether a command has been accepted.
 func (r *Resetter) Pending() bool { return r.pending.Load() != nil }
 
-// Reset schedules a reset, or returns why none is needed. A cluster member leaves its cluster first. With force, it
-// also deletes the data of a single node, or of a member that cannot leave.
+// Reset schedules a reset, or returns why none is needed. A cluster member leaves its cluster first. With force,
+// Reset also erases a single-node cluster that has data, or a member that cannot leave its cluster.
 func (r *Resetter) Reset(ctx context.Context, force bool) (notNeeded string, err error) {
 	cutOff := force && r.cfg.Meta.Leader() == "" && len(r.cfg.Meta.Status().Voters) != 1 // a node without a majority cannot be drained
 	switch seeded := len(r.cfg.Seeds) > 0; {
@@ -125,7 +125,7 @@ func (r *Resetter) Join(ctx context.Context, other string) (notNeeded string, er
 	return "", r.Schedule(datadir.Plan{Cluster: found.ClusterID, Through: datadir.Seed{Address: found.Seed, Node: found.Name}}, true)
 }
 
-// checkJoinable checks that this node can join a cluster that gossip has reached.
+// checkJoinable checks that this node can join the cluster that it found through gossip.
 func (r *Resetter) checkJoinable(ctx context.Context, found membership.Sight) (err error) {
 	if found.ClusterID == "" {
 		return errors.New("that node does not belong to a cluster yet")
@@ -161,7 +161,7 @@ func (r *Resetter) alone() bool {
 	return len(r.cfg.Meta.Nodes()) <= 1 && len(s.Voters)+len(s.NonVoters) <= 1
 }
 
-// userData lists the kinds of objects that the cluster has beyond those of a first start, or returns "".
+// userData lists the kinds of objects that exist besides the defaults created at first start, or returns "".
 func (r *Resetter) userData() string {
 	var kinds []string
 	note := func(kind string, has bool) {
@@ -204,7 +204,7 @@ func (r *Resetter) Schedule(then datadir.Plan, ifEmpty bool) error {
 	return nil
 }
 
-// Finish runs after the node has stopped, while it still holds the lock on its data directory.
+// Finish must be called after the node has stopped and before the data directory is unlocked.
 func (r *Resetter) Finish() error {
 	p := r.pending.Load()
 	switch {

@@ -41,8 +41,8 @@ func (sp Spiller) Collect(f *metrics.Families) {
 		"1 while non-durable and exclusive queues cannot move messages to disk because the disk is full or failing.", stalled)
 }
 
-// spillDir is a directory as a spill.Disk. It keeps no file open, so a backlog of any size needs
-// no file descriptors.
+// spillDir implements spill.Disk on a directory. It keeps no files open, so even a large backlog
+// uses no file descriptors.
 type spillDir struct {
 	fs   log.FS
 	path string

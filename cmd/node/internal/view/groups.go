@@ -32,9 +32,9 @@ func (v *View) CanRebuild(id uint64) bool {
 	return v.c.Host.Spares(id, v.Alive)
 }
 
-// LeaderHere returns a group's leader as the local replica knows it. If hosted is false, the caller must query other
-// nodes. That includes a replica that was removed from the group or has not joined it yet, because no leader contacts
-// it.
+// LeaderHere returns a group's leader according to the local replica. If hosted is false, the caller must query other
+// nodes. hosted is also false if the local replica was removed from the group or has not joined yet, because such a
+// replica does not hear from the leader.
 func (v *View) LeaderHere(id uint64) (serverID string, hosted bool) {
 	g, _ := v.c.Meta.Group(id)
 	if !g.Hosts(v.c.Self.Node) {
@@ -77,7 +77,7 @@ func (v *View) leaderOf(group uint64) string {
 	return v.Preferred(group)
 }
 
-// AnyLedGroup returns a queue group that has a leader, preferably this node.
+// AnyLedGroup returns a queue group that has a leader, preferring groups that this node leads.
 func (v *View) AnyLedGroup() (uint64, bool) {
 	if led := v.c.Engines.Led(); len(led) > 0 {
 		return led[0], true

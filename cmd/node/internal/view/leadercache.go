@@ -8,7 +8,7 @@ import (
 // leaderCacheTime is the minimum time for which a result of RemoteLeaders is cached.
 const leaderCacheTime = 100 * time.Millisecond
 
-// LeaderCache finds the leader of any group. A listing asks once per queue, so it reuses remote results.
+// LeaderCache finds the leader of any group. It caches remote lookups, because a listing does one lookup per queue.
 type LeaderCache struct {
 	View   *View
 	latest atomic.Pointer[cachedLeaders]
@@ -27,7 +27,7 @@ func (c *LeaderCache) Leader(group uint64) string {
 	cached := c.latest.Load()
 	if began := time.Now(); cached == nil || began.After(cached.expires) {
 		cached = &cachedLeaders{remote: c.View.RemoteLeaders()}
-		// A refresh that waited for unresponsive nodes is kept longer, or it would dominate a long listing.
+		// Cache a slow result for longer. Otherwise a long listing would mostly wait for unresponsive nodes.
 		cached.expires = time.Now().Add(max(leaderCacheTime, 2*time.Since(began)))
 		c.latest.Store(cached)
 	}

@@ -36,8 +36,8 @@ func (v *View) Names() (names []string) {
 // Others returns the ServerIDs of the other running nodes.
 func (v *View) Others() []string { return v.withoutSelf(v.c.Liveness.Edges()) }
 
-// QuotaPeers lists the other nodes that may be admitting messages. Gossip alone is not enough: after a partition,
-// a node confirms messages for several seconds before gossip finds it again.
+// QuotaPeers lists the other nodes that may be accepting publishes. It does not rely on gossip alone: after a
+// partition heals, a node confirms messages for several seconds before gossip rediscovers it.
 func (v *View) QuotaPeers() []string { return v.withoutSelf(v.c.Liveness.Holders()) }
 
 func (v *View) withoutSelf(edges []leader.EdgeID) (ids []string) {
@@ -78,8 +78,8 @@ func (v *View) MetaMembers() []meta.Member {
 	return list
 }
 
-// HomeAlive reports whether a process with transient queues counts as running. It does until it is known to have exited
-// and its queues are no longer defined.
+// HomeAlive reports whether a process that hosts transient queues is considered running. It returns true until the
+// process is known to have exited and its queue definitions have been deleted.
 func (v *View) HomeAlive(home leader.EdgeID) (alive bool) {
 	if !v.c.Liveness.Gone(home) {
 		return true
