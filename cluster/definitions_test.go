@@ -104,7 +104,7 @@ func (d deletedAtOnce) Apply(ctx context.Context, c topology.Command) (topology.
 	return r, err
 }
 
-func TestADeclareSucceedsWhenADeleteFollowsAtOnce(t *testing.T) {
+func TestDeclareSucceedsIfTheQueueIsDeletedImmediately(t *testing.T) {
 	top := topology.New()
 	if _, err := top.Apply(topology.DeclareVHost{VHost: topology.VHost{Name: "v"}}); err != nil {
 		t.Fatal(err)

@@ -25,7 +25,7 @@ func (definedHere) Groups() []meta.GroupInfo      { return nil }
 func (definedHere) Nodes() []meta.Node            { return nil }
 func (definedHere) Level() uint64                 { return level.First }
 
-func TestAQueueThatExpiresOutlivesItsLastConsumer(t *testing.T) {
+func TestQueueWithExpiryIsNotDeletedWhenLastConsumerLeaves(t *testing.T) {
 	m := definedHere{topology.New()}
 	must := func(c topology.Command) *topology.Queue {
 		t.Helper()

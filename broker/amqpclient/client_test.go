@@ -212,7 +212,7 @@ func TestCancelYieldsTheRemainingDeliveries(t *testing.T) {
 	})
 }
 
-func TestReadingPausesWhileDeliveriesWait(t *testing.T) {
+func TestReadingPausesWhileDeliveryBacklogIsFull(t *testing.T) {
 	scripted(t, func(t *testing.T, s *script, ch *Channel) {
 		consumer := s.consume(ch)
 		frames := withContent(&wire.BasicDeliver{ConsumerTag: "c"}, noProperties, make([]byte, 1<<20))
@@ -317,7 +317,7 @@ func TestCloseReportsASimultaneousServerError(t *testing.T) {
 	}
 }
 
-func TestTheServersCloseIsConfirmed(t *testing.T) {
+func TestServerCloseIsAnsweredWithCloseOk(t *testing.T) {
 	scripted(t, func(t *testing.T, s *script, ch *Channel) {
 		s.send(0, &wire.ConnectionClose{ReplyCode: wire.ConnectionForced})
 		expect[*wire.ConnectionCloseOk](s)

@@ -72,7 +72,7 @@ var invalidURIs = map[string]string{
 	"amqps://host?password=hunter2%":          "percent-encoding",
 }
 
-func TestInvalidURIsAreRefusedWithoutQuotingThem(t *testing.T) {
+func TestInvalidURIErrorsDoNotLeakTheURI(t *testing.T) {
 	for uri, want := range invalidURIs {
 		_, err := ParseURI(uri)
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error()+Redact(uri), "hunter2") {

@@ -19,7 +19,7 @@ func (redirector) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.Result(), nil
 }
 
-func TestPlainHTTPOffLoopbackIsLoggedOnce(t *testing.T) {
+func TestPlainHTTPToNonLoopbackHostIsLoggedOnce(t *testing.T) {
 	for address, want := range map[string]int{
 		"https://idp.test/keys": 0, "http://localhost:8080/": 0, "http://127.0.0.2/": 0, "http://[::1]:80/": 0,
 		"HTTP://idp.test/keys": 1, "http://localhost.test/": 1, "http://u:hunter2@idp.test/?password=hunter2": 1,

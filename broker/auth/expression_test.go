@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/pattern"
 )
 
-func TestTopicVariablesMatchOnlyThemselves(t *testing.T) {
+func TestTopicVariableValuesMatchLiterally(t *testing.T) {
 	for _, c := range []struct {
 		expression, user, key string
 		want                  bool
@@ -33,7 +33,7 @@ func TestTopicVariablesMatchOnlyThemselves(t *testing.T) {
 }
 
 // User names that yield the same label must count as one source, or Prometheus gets duplicate series.
-func TestAttemptsAreCountedUnderValidNames(t *testing.T) {
+func TestLoginAttemptsAreCountedBySanitizedUserName(t *testing.T) {
 	a := Attempts{Sources: true}
 	for _, user := range []string{"a\xff", "a\xfe"} {
 		a.Count("amqp091", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, user, false)

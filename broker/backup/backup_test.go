@@ -292,7 +292,7 @@ func TestVerifyRejectsInvalidBackups(t *testing.T) {
 	}
 }
 
-func TestFalseLengthsAllocateLittle(t *testing.T) {
+func TestBogusLengthsDoNotCauseLargeAllocations(t *testing.T) {
 	hugeBlock := appendChecksum(le.AppendUint32(le.AppendUint32(le.AppendUint64(nil, uint64(preambleBytes)), 1<<31), crc32.Checksum(nil, castagnoli)))
 	hugeList := append(unchecked(&Session{})[:recordHeaderBytes+6], 0xff, 0xff, 0x3f)
 	le.PutUint32(hugeList[1:], 9)
@@ -326,7 +326,7 @@ func TestAnAbortedBackupReportsItsReason(t *testing.T) {
 	}
 }
 
-func TestErrorsOfTheUnderlyingReaderAreKept(t *testing.T) {
+func TestUnderlyingReadErrorsArePreserved(t *testing.T) {
 	file := encode(t, sampleHeader(), sampleRecords(), true)
 	for _, n := range []int{0, 100, len(file)} {
 		_, err := Verify(io.MultiReader(bytes.NewReader(file[:n]), iotest.ErrReader(os.ErrClosed)))

@@ -55,7 +55,7 @@ func TestGoldenFileOfVersion2(t *testing.T) {
 	}
 }
 
-func TestVersion1RefusesWhatItCannotHold(t *testing.T) {
+func TestVersion1RejectsVersion2Records(t *testing.T) {
 	for _, r := range stateRecords() {
 		w, err := NewWriter(io.Discard, sampleHeader())
 		must(t, err)

@@ -162,7 +162,7 @@ func TestConsumerIsCancelledWhenItsOldestDeliveryIsOverdue(t *testing.T) {
 	})
 }
 
-func TestConsumerIsCancelledWithItsPermissionOrItsQueue(t *testing.T) {
+func TestConsumerIsCancelledOnPermissionLossOrQueueDeletion(t *testing.T) {
 	withQueue(t, nil, func(f *fixture) {
 		f.consume(core.ConsumeOptions{}).Start()
 		f.backend.Allow(".*", ".*", "")

@@ -122,7 +122,7 @@ func TestModifyLimitsUncommittedAnnotations(t *testing.T) {
 	})
 }
 
-func TestOneConsumersCommitsDoNotLiftTheAnnotationLimitOfAnother(t *testing.T) {
+func TestAnnotationLimitIsNotResetByAnotherConsumer(t *testing.T) {
 	withQueue(t, nil, func(f *fixture) {
 		f.put("m")
 		large := queue.Annotations(nil).Append([]byte("x-a"), make([]byte, queue.MaxAnnotationBytes-6))

@@ -11,7 +11,7 @@ import (
 )
 
 // AMQP framing enforces the first two limits below. Other protocols must not be able to bypass them.
-func TestRouteRejectsWhatAnAMQPConsumerCouldNotReceive(t *testing.T) {
+func TestRouteRejectsMessagesUndeliverableOverAMQP(t *testing.T) {
 	withQueue(t, func(c *core.Config) { c.MaxPropertyBytes, c.MaxMessageBytes = 100, 1000 }, func(f *fixture) {
 		for want, m := range map[string]queue.Message{
 			"routing key of 256 bytes": {RoutingKey: strings.Repeat("k", 256)},

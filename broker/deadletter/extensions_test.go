@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-func TestExtensionsTravelWithTheMessage(t *testing.T) {
+func TestDeadLetteringPreservesExtensions(t *testing.T) {
 	for name, c := range map[string]struct {
 		settings queue.Settings
 		to       *leader.Destination

@@ -20,7 +20,7 @@ func numberedHeaders(n int) wire.Table {
 	return headers
 }
 
-func TestRepeatedDeathsKeepEveryHeader(t *testing.T) {
+func TestRepeatedDeadLetteringKeepsEveryHeader(t *testing.T) {
 	for _, n := range []int{1017, 1018, 1020, wire.TableEntriesMax} {
 		sent := numberedHeaders(n)
 		m := queue.Message{TTL: queue.NoTTL, Properties: encodeProperties(t, wire.Properties{Headers: sent})}

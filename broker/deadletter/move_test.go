@@ -16,7 +16,7 @@ func movedAt(t *testing.T, at uint64, m queue.Message) queue.Message {
 	return p.got[0].m
 }
 
-func TestOnlyDeathsSinceTheLastMoveFormACycle(t *testing.T) {
+func TestCycleDetectionIgnoresXDeathBeforeLastMove(t *testing.T) {
 	for _, at := range []uint64{level.Third, level.Fourth} {
 		l := &Letter{Message: expired.Message}
 		expireIn := func(name string) {

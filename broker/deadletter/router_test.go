@@ -165,7 +165,7 @@ func TestUnroutableDeadLetterIsDropped(t *testing.T) {
 }
 
 // With at-least-once, an unroutable dead letter stays in its source queue, which retries until some queue stores it.
-func TestADeadLetterMayWaitForARoute(t *testing.T) {
+func TestAtLeastOnceRetriesUnroutableDeadLetter(t *testing.T) {
 	waits := letters
 	waits.DeadLettersWait = true
 	missing := waits
@@ -356,7 +356,7 @@ func TestMovedMessageReachesItsDestination(t *testing.T) {
 	}
 }
 
-func TestADeadLetterMayBeDelayed(t *testing.T) {
+func TestDeadLetterCanBeRoutedToDelayedExchange(t *testing.T) {
 	p := &fakePublisher{}
 	heard := routed(t, &fakeRoutes{later: []queue.ID{5}, queues: []queue.ID{2}}, p, letters, expired, 0, nil)
 	if !slices.Equal(p.queues(), []queue.ID{2, 5}) || len(heard) != 1 || p.got[0].m.TTL != queue.NoTTL || p.got[1].m.TTL != time.Minute {

@@ -10,7 +10,7 @@ import (
 )
 
 // Every x-death entry repeats the CC keys, so a large header would grow until no log could store the message.
-func TestDeathsDoNotGrowAMessageWithoutBound(t *testing.T) {
+func TestXDeathHeaderSizeIsBounded(t *testing.T) {
 	const headerBytes = 3 << 20
 	m := queue.Message{TTL: queue.NoTTL, Properties: encodeProperties(t, wire.Properties{
 		Headers: wire.Table{"CC": []any{strings.Repeat("k", headerBytes)}},

@@ -121,7 +121,7 @@ func TestDirectClientEnforcesPermissions(t *testing.T) {
 	}
 }
 
-func TestAClientEndsWithItsContext(t *testing.T) {
+func TestClientStopsWhenContextIsCanceled(t *testing.T) {
 	r := newRig(t)
 	r.HoldConfirms()
 	ctx, cancel := context.WithCancel(t.Context())

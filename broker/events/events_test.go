@@ -37,7 +37,7 @@ func record(t *testing.T, top *topology.Topology, c topology.Command) (got colle
 	return got
 }
 
-func TestEventsOfDefinitions(t *testing.T) {
+func TestDefinitionChangesEmitEvents(t *testing.T) {
 	top := topology.New()
 	queue := topology.DeclareQueue{Queue: topology.Queue{VHost: "v", Name: "q", Durable: true, Group: 1}}
 	setPolicy := func(name, pattern string) topology.Command {
@@ -67,7 +67,7 @@ func TestEventsOfDefinitions(t *testing.T) {
 	}
 }
 
-func TestEventsOfUsers(t *testing.T) {
+func TestUserChangesEmitEvents(t *testing.T) {
 	var r Recorder
 	var got collector
 	first, second := auth.User{Name: "u", PasswordHash: []byte("one"), Tags: []string{"a"}}, auth.User{Name: "u", PasswordHash: []byte("two"), Tags: []string{"a"}}

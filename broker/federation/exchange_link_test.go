@@ -96,7 +96,7 @@ func (f *exchangeFixture) wantRoutes(want string) {
 	})
 }
 
-func TestBindingsAreCopiedInOrderAndRemovedWithTheirLastUser(t *testing.T) {
+func TestUpstreamBindingsAreAddedInOrderAndReferenceCounted(t *testing.T) {
 	withExchangeLink(t, func(t *testing.T, f *exchangeFixture) {
 		f.change(bind("z"), bind("a"))
 		f.start()
@@ -118,7 +118,7 @@ func TestBindingsAreCopiedInOrderAndRemovedWithTheirLastUser(t *testing.T) {
 	})
 }
 
-func TestACopiedBindingCountsItsHops(t *testing.T) {
+func TestPropagatedBindingRecordsHopCount(t *testing.T) {
 	hop := func(cluster string, hops any) any {
 		return map[string]any{"cluster-name": cluster, "vhost": "/", "exchange": "/:x A", "hops": hops}
 	}
@@ -174,7 +174,7 @@ func TestAnInterruptedSetupNeverUnbindsTheQueue(t *testing.T) {
 	}
 }
 
-func TestALinkRepairsWhatAFormerOwnerDestroyed(t *testing.T) {
+func TestLinkRestoresUpstreamObjectsDeletedByFormerOwner(t *testing.T) {
 	withExchangeLink(t, func(t *testing.T, f *exchangeFixture) {
 		f.change(bind("a"))
 		f.start()
@@ -243,7 +243,7 @@ func TestLeftoverWarningNamesTheQueueWithoutCredentials(t *testing.T) {
 	})
 }
 
-func TestNewQueueSettingsKeepTheQueueWithAWarning(t *testing.T) {
+func TestChangedQueueSettingsWarnAndKeepUpstreamQueue(t *testing.T) {
 	withExchangeLink(t, func(t *testing.T, f *exchangeFixture) {
 		f.start()
 		f.stop(worker.ErrChanged)

@@ -63,7 +63,7 @@ func (d definitions) links() string {
 	return strings.Join(names, "; ")
 }
 
-func TestAnUpstreamHasRabbitMQsKeysAndDefaults(t *testing.T) {
+func TestUpstreamKeysAndDefaultsMatchRabbitMQ(t *testing.T) {
 	parse := func(value string) Upstream {
 		u, err := ParseUpstream("u", fromJSON(t, value))
 		if err != nil || len(u.URIs) == 0 {
@@ -164,7 +164,7 @@ func TestInternalObjectsAreNotFederated(t *testing.T) {
 	}
 }
 
-func TestListingCostsNothingPerQueueThatIsNotFederated(t *testing.T) {
+func TestListingLinksHasNoCostPerUnfederatedQueue(t *testing.T) {
 	d := newDefinitions(t)
 	d.set(UpstreamComponent, "u", `{"uri":"amqp://"}`)
 	d.policy("", `{"max-length":1}`)

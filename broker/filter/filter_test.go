@@ -47,7 +47,7 @@ var complete = wire.Properties{
 	},
 }
 
-func TestEveryHeaderTypeHasAValue(t *testing.T) {
+func TestSelectorsSupportEveryHeaderType(t *testing.T) {
 	expectMatches(t, message(t, complete),
 		`yes`, `i8 = -1`, `u8 = 255`, `i16 = -2`, `u16 = 65535`, `i32 = -3`, `u32 = 2147483648`, `i64 = -1099511627776`,
 		`f32 = 1.5`, `f64 = -2.5`, `decimal = -12.5`, `time = 99`, `"x-text" = 'abc'`, `empty = ''`, `bytes = 'xyz'`,
@@ -74,7 +74,7 @@ func TestAHeaderHidesThePropertyOfTheSameName(t *testing.T) {
 		`"amqp.type" = 'prefixed'`, `amqp.other`, `"app_id" IS NULL AND app_id = 'a'`)
 }
 
-func TestTheFirstOfDuplicateHeadersCounts(t *testing.T) {
+func TestFirstDuplicateHeaderWins(t *testing.T) {
 	expectMatches(t, &queue.Message{Properties: []byte("\x20\x00\x00\x00\x00\x08\x01aB\x01\x01aB\x02")}, `a = 1 AND b IS NULL`)
 }
 

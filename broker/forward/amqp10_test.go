@@ -134,7 +134,7 @@ func TestAMQP10Outcomes(t *testing.T) {
 	}
 }
 
-func TestAnAMQP10SourceKeepsToItsPrefetchAndReleasesTheRest(t *testing.T) {
+func TestAMQP10SourceHonorsPrefetchAndReleasesUnsettledMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, uri, cfg := newPeer10(t)
 		wantFlow := func(count, credit uint32, drain bool) {

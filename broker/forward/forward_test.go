@@ -399,7 +399,7 @@ func TestSetPropertyChangesNothingElse(t *testing.T) {
 	}
 }
 
-func TestOneAcknowledgementNeverCoversAHeldMessage(t *testing.T) {
+func TestMultipleAckNeverCoversAHeldMessage(t *testing.T) {
 	s := amqpSource{unacked: []uint64{1, 2, 3, 4, 5, 6, 7}}
 	for _, c := range []struct {
 		tags   []uint64

@@ -36,7 +36,7 @@ func messagesOnly(events []string) []string {
 	})
 }
 
-func TestABrowserChangesNothing(t *testing.T) {
+func TestBrowserDoesNotModifyQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.publishKeys("a1", "b2", "a3")
@@ -87,7 +87,7 @@ func TestABrowserGetsOnlyReadyMessages(t *testing.T) {
 	})
 }
 
-func TestABrowserGetsPrioritiesInPublishOrderAndNoExpiredMessage(t *testing.T) {
+func TestBrowserIgnoresPriorityAndSkipsExpiredMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{MaxPriority: 5})
 		r.send(withPriority("low", 1), withTTL("expired", time.Second), withPriority("high", 5))
@@ -131,7 +131,7 @@ func TestABrowserIsNotAConsumer(t *testing.T) {
 	}
 }
 
-func TestABrowserResumesAfterTheConsumersHaveReported(t *testing.T) {
+func TestBrowserResumesOnlyAfterTakeoverEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.publish("1", "2", "3")
@@ -154,7 +154,7 @@ func TestABrowserResumesAfterTheConsumersHaveReported(t *testing.T) {
 }
 
 // A long scan costs no credit, yields to other queues, and reports its position.
-func TestAFilteredReaderSkipsInBoundedPasses(t *testing.T) {
+func TestFilteredReaderDoesBoundedWorkPerPass(t *testing.T) {
 	const skipped = 5000
 	for _, stream := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-func TestDeadLettersOfAllReasons(t *testing.T) {
+func TestEveryDeadLetterReason(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := withDLX
 		s.DeliveryLimit, s.MaxLength, s.Overflow, s.Quorum = limit(1), limit(4), queue.RejectPublishDLX, true
@@ -39,7 +39,7 @@ func TestDeadLettersOfAllReasons(t *testing.T) {
 	})
 }
 
-func TestDeliveriesCountFailures(t *testing.T) {
+func TestDeliveriesCarryFailureCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{Quorum: true})
 		at, o := r.connect("a", subscription(1, consumer(5)))
@@ -117,7 +117,7 @@ func TestDeadLettersAreTriedAgain(t *testing.T) {
 }
 
 // Only a limited number of a queue's dead-lettered messages are in flight at once.
-func TestDeadLettersHaveAWindow(t *testing.T) {
+func TestDeadLettersInFlightAreBoundedPerQueue(t *testing.T) {
 	for name, c := range map[string]struct {
 		size int
 		want int
@@ -145,7 +145,7 @@ func TestDeadLettersHaveAWindow(t *testing.T) {
 }
 
 // A full target does not delay other targets. It is retried occasionally, and receives its backlog in order.
-func TestDeadLettersOvertakeThoseForAFullTarget(t *testing.T) {
+func TestFullDeadLetterTargetDoesNotDelayOtherTargets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, overflowingAt(0))
 		room, tried := 0, 0
@@ -195,7 +195,7 @@ func TestDeadLettersOvertakeThoseForAFullTarget(t *testing.T) {
 
 // An unresponsive target does not delay other targets, and is sent only one window of messages. Once it responds, it
 // receives all messages in order and without duplicates.
-func TestDeadLettersOvertakeThoseForASilentTarget(t *testing.T) {
+func TestUnresponsiveDeadLetterTargetDoesNotDelayOtherTargets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, overflowingAt(0))
 		silent := true
@@ -361,7 +361,7 @@ func TestDeadLetterRetryMemoryIsBounded(t *testing.T) {
 }
 
 // Messages with one full target among several block nothing, and reach no target twice.
-func TestDeadLettersWaitForOneOfSeveralTargets(t *testing.T) {
+func TestDeadLettersAreRetriedOnlyForTheFullTarget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, overflowingAt(0))
 		full, twice, both := true, 0, 0

@@ -57,7 +57,7 @@ func TestALeaderCountsItsOwnReadsAndWritesByVHost(t *testing.T) {
 	}
 }
 
-func TestOnlyItsOwnQueueWaitsForACorruptMessage(t *testing.T) {
+func TestCorruptMessageBlocksOnlyItsOwnQueue(t *testing.T) {
 	subscribe := func(c leader.Consumer) []leader.Request {
 		return []leader.Request{subscription(1, c)}
 	}
@@ -89,7 +89,7 @@ func TestOnlyItsOwnQueueWaitsForACorruptMessage(t *testing.T) {
 	}
 }
 
-func TestGroupsAndFiltersWaitForACorruptMessage(t *testing.T) {
+func TestGroupsAndFiltersWaitForCorruptMessageRepair(t *testing.T) {
 	for _, name := range []string{"filter", "groups", "groups with basic.get"} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -76,7 +76,7 @@ func TestRequeuedMessageKeepsItsPositionAndIsFlagged(t *testing.T) {
 
 // A message that was lost in transit is delivered after later ones. Without the redelivered flag, it would appear to
 // be out of order.
-func TestOvertakenUnseenMessageIsFlagged(t *testing.T) {
+func TestOvertakenUnseenMessageIsMarkedRedelivered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		at, o := r.connect("a",
@@ -128,7 +128,7 @@ func TestReleaseRequeuesAndReportsUnused(t *testing.T) {
 	})
 }
 
-func TestNoAckIsSettledBeforeItIsSent(t *testing.T) {
+func TestNoAckDeliveryIsSettledBeforeSending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		at, o := r.attach("a")

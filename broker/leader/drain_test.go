@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-func TestDrainFollowsTheDeliveriesAndTakesCreditBack(t *testing.T) {
+func TestDrainCompletesAfterDeliveriesAndRevokesCredit(t *testing.T) {
 	noAck, filtered := consumer(0), consumer(0)
 	noAck.NoAck, filtered.Filter = true, "TRUE"
 	for name, test := range map[string]struct {
@@ -90,7 +90,7 @@ func TestDrainOfAStandbyOrPausedConsumer(t *testing.T) {
 }
 
 // A consumer that is slower than its queue never has byte credit at the end of a pass.
-func TestCountingDoesNotWaitForByteCredit(t *testing.T) {
+func TestReadyCountDoesNotWaitForByteCredit(t *testing.T) {
 	for stream, c := range map[bool]leader.Consumer{false: consumer(5), true: reader(5, from(leader.FromFirst))} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newQueue(t, queue.Settings{Stream: stream})

@@ -225,7 +225,7 @@ func futureRig(t *testing.T) *rig {
 	return r
 }
 
-func TestAnEntryFromTheFutureDoesNotStopExpiry(t *testing.T) {
+func TestFutureEnqueueTimeDoesNotBlockExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := futureRig(t)
 		time.Sleep(900 * time.Millisecond)
@@ -238,7 +238,7 @@ func TestAnEntryFromTheFutureDoesNotStopExpiry(t *testing.T) {
 	})
 }
 
-func TestARequeuedEntryFromTheFutureExpires(t *testing.T) {
+func TestRequeuedMessageWithFutureEnqueueTimeExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := futureRig(t)
 		at, o := r.connect("a", subscription(1, consumer(1)))

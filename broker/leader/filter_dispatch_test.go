@@ -28,7 +28,7 @@ func (g *groupRig) consumeFiltered(sub uint64, credit int, filter string) {
 	g.do(leader.Subscribe{Sub: sub, Queue: q1, Consumer: leader.Consumer{Messages: credit, Bytes: 1 << 40, Filter: filter}})
 }
 
-func TestUnselectedMessagesStayInPlaceUnflagged(t *testing.T) {
+func TestUnmatchedMessagesKeepPositionAndAreNotMarkedRedelivered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newEdgeRig(t, nil, queue.Settings{})
 		g.publishColored("b1 r1 b2 r2 b3 r3")
@@ -116,7 +116,7 @@ func TestDisjointFiltersReadEachMessageOnce(t *testing.T) {
 }
 
 // Many consumers share the work of a pass, so each needs several passes to examine one batch.
-func TestAScanThatIsBehindLosesNoMessage(t *testing.T) {
+func TestLaggingFilterScanLosesNoMessages(t *testing.T) {
 	for name, settings := range map[string]queue.Settings{
 		"length limit": {MaxLength: limit(1)},
 		"TTL of 0":     {MessageTTL: limit(0)},

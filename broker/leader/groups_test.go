@@ -136,7 +136,7 @@ func TestARequeueBlocksOnlyItsKey(t *testing.T) {
 	})
 }
 
-func TestAKeyMovesOnWhenItsMessageReachesTheDeliveryLimit(t *testing.T) {
+func TestGroupKeyIsUnblockedWhenMessageReachesDeliveryLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroupRig(t, nil, queue.Settings{DeliveryLimit: limit(0)})
 		g.consume(1, 1)
@@ -147,7 +147,7 @@ func TestAKeyMovesOnWhenItsMessageReachesTheDeliveryLimit(t *testing.T) {
 	})
 }
 
-func TestPrioritiesOrderKeysButNotTheMessagesOfAKey(t *testing.T) {
+func TestPrioritiesApplyAcrossGroupKeysButNotWithinAKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroupRig(t, nil, queue.Settings{MaxPriority: 9})
 		var list []queue.Message
@@ -185,7 +185,7 @@ func TestMessagesThatWaitForTheirKeyExpireAndAreDropped(t *testing.T) {
 	})
 }
 
-func TestGetWaitsForTheAcknowledgementBeforeIt(t *testing.T) {
+func TestGetWaitsForPrecedingAckToCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := new(slowLog)
 		g := newGroupRig(t, log, queue.Settings{})
@@ -231,7 +231,7 @@ func TestTheNextSingleActiveConsumerWaitsForHeldKeys(t *testing.T) {
 	})
 }
 
-func TestALateEdgeDoesNotShareAKey(t *testing.T) {
+func TestLateResumeCannotClaimReassignedGroupKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroupRig(t, nil, queue.Settings{})
 		g.consume(1, 2)
@@ -303,7 +303,7 @@ func backlog() int {
 	return 1_000_000
 }
 
-func TestABusyKeyWithALongBacklogBlocksNoOther(t *testing.T) {
+func TestBusyKeyWithLongBacklogDoesNotBlockOtherKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroupRig(t, nil, queue.Settings{})
 		log := g.countReads()

@@ -34,7 +34,7 @@ func TestAnnotationsReachTheDeadLetter(t *testing.T) {
 	})
 }
 
-func TestAnnotationsBeyondTheQueuesLimitAreCounted(t *testing.T) {
+func TestAnnotationsOverQueueLimitAreDroppedAndCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const fit = queue.MaxQueueAnnotationBytes / queue.MaxAnnotationBytes
 		var dropped atomic.Uint64
@@ -51,7 +51,7 @@ func TestAnnotationsBeyondTheQueuesLimitAreCounted(t *testing.T) {
 	})
 }
 
-func TestTheTimeOfRedeliveryReplacesTheRetryPolicy(t *testing.T) {
+func TestExplicitRedeliveryTimeOverridesRetryPolicy(t *testing.T) {
 	for _, settings := range []queue.Settings{{}, {MaxPriority: 5}, retrying(queue.RetryAll)} {
 		for _, wait := range []time.Duration{100 * time.Millisecond, time.Hour} {
 			synctest.Test(t, func(t *testing.T) {

@@ -191,7 +191,7 @@ func TestPendingDeadLettersAreMovedOnce(t *testing.T) {
 	})
 }
 
-func TestSingleMessagesAreDropped(t *testing.T) {
+func TestOperatorCanDropIndividualMessages(t *testing.T) {
 	for name, s := range map[string]queue.Settings{"plain": {}, "with a TTL": {MessageTTL: limit(60_000)}, "with priorities": {MaxPriority: 5}, "that dead-letters": withDLX} {
 		subtest(t, name, func(t *testing.T) {
 			r := newQueue(t, s)
@@ -214,7 +214,7 @@ func TestSingleMessagesAreDropped(t *testing.T) {
 
 // A message stays in its queue, hidden from consumers, until the target has stored it. If the move fails, the message returns
 // to its original position.
-func TestSingleMessagesAreMoved(t *testing.T) {
+func TestOperatorCanMoveIndividualMessages(t *testing.T) {
 	for name, s := range map[string]queue.Settings{"plain": {}, "with a TTL": {MessageTTL: limit(60_000)}, "with priorities": {MaxPriority: 5}} {
 		subtest(t, name, func(t *testing.T) {
 			r := newQueue(t, s)

@@ -37,7 +37,7 @@ func TestMessagesWithoutAPriorityGetTheDefault(t *testing.T) {
 	})
 }
 
-func TestOvertakenMessagesAreNotFlagged(t *testing.T) {
+func TestMessagesOvertakenByPriorityAreNotMarkedRedelivered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newQueue(t, queue.Settings{MaxPriority: 1})
 		at, o := r.connect("a", subscription(1, consumer(1)))

@@ -88,7 +88,7 @@ func TestScheduledMessagesAreReleasedInOrderAndOnTime(t *testing.T) {
 	})
 }
 
-func TestTTLStartsAtTheRelease(t *testing.T) {
+func TestScheduledMessageTTLStartsWhenReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		r.send(dueIn(time.Minute, withTTL("a", 10*time.Second)))

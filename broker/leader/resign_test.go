@@ -99,7 +99,7 @@ func TestResignLowersAnEarlierLeadersMark(t *testing.T) {
 }
 
 // A leadership transfer does not wait forever for a commit.
-func TestResigningEndsWithItsContext(t *testing.T) {
+func TestResignReturnsWhenContextIsCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := &slowLog{}
 		r := newRig(t, leader.Config{Log: log, Term: 7})
@@ -152,7 +152,7 @@ func TestStayWaitsForTheLowerMarkToCommit(t *testing.T) {
 	})
 }
 
-func TestTheFinalMarkExcludesMessagesThatWerePassedOver(t *testing.T) {
+func TestFinalMarkExcludesSkippedMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, log := newEdgeRig(t, nil, queue.Settings{}), new(marks)
 		resign := func(what string, want uint64) {

@@ -48,7 +48,7 @@ func TestNextActiveConsumerWaitsForResumedRequeues(t *testing.T) {
 	})
 }
 
-func TestLimitKeepsMessagesLostInTransit(t *testing.T) {
+func TestMaxLengthDoesNotDropMessagesLostInTransit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := delivering(t, queue.Settings{MaxLength: limit(1)}, 10, "1", "2", "3")
 		o := r.resumeSlowly(leader.Resume{Sub: 1, Queue: q1, Consumer: consumer(10)})
@@ -57,7 +57,7 @@ func TestLimitKeepsMessagesLostInTransit(t *testing.T) {
 }
 
 // An edge that missed the takeover can still settle a message that is ready again but was not redelivered.
-func TestSettlementsOfALateEdgeApply(t *testing.T) {
+func TestEdgeThatMissedTakeoverCanStillSettle(t *testing.T) {
 	for answer, events := range map[leader.Answer][]string{leader.Fail: {"1:1*", "settled 1"}, leader.Ack: {"settled 1"}} {
 		synctest.Test(t, func(t *testing.T) {
 			r := delivering(t, queue.Settings{MaxPriority: 5, MaxLength: limit(100)}, 1, "1")
@@ -75,7 +75,7 @@ func TestSettlementsOfALateEdgeApply(t *testing.T) {
 }
 
 // A forced recovery may lose the tail of the log, including requeues.
-func TestADeliveryThatIsAheadOfTheLogIsHeld(t *testing.T) {
+func TestResumeKeepsDeliveryWhenLogLostItsRequeues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := delivering(t, queue.Settings{}, 1, "1")
 		r.changeLeader(resumes, "a")

@@ -38,7 +38,7 @@ func TestFailedMessagesAreDelayed(t *testing.T) {
 	})
 }
 
-func TestRetryPolicySelectsTheDelayedOutcomes(t *testing.T) {
+func TestRetryPolicyDeterminesWhichOutcomesAreDelayed(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		which  queue.Retry

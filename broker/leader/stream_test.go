@@ -220,7 +220,7 @@ func TestRetention(t *testing.T) {
 }
 
 // Readers that start far back all make progress, in events of bounded size.
-func TestReadersShareEachPass(t *testing.T) {
+func TestStreamReadersShareEachDispatchPass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newStream(t, queue.Settings{})
 		body := strings.Repeat("x", 10_000)

@@ -53,7 +53,7 @@ func TestTakeoverWaitsForEdges(t *testing.T) {
 }
 
 // Messages that are published after a takeover are not flagged, even if the old leader had reserved their numbers.
-func TestMessagesPublishedAfterATakeoverAreNotFlagged(t *testing.T) {
+func TestMessagesPublishedAfterTakeoverAreNotMarkedRedelivered(t *testing.T) {
 	for _, served := range []bool{true, false} { // whether the new leader serves the queue before the publish
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, leader.Config{})
@@ -110,7 +110,7 @@ func TestReattachToTheSameLeader(t *testing.T) {
 	})
 }
 
-func TestEdgeThatStaysAwayIsReleased(t *testing.T) {
+func TestSubscriptionsAreReleasedIfEdgeDoesNotReattach(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, leader.Config{})
 		at, o := r.connect("a", subscription(1, consumer(3)))

@@ -156,7 +156,7 @@ func TestWebSocketOnEveryKindOfPort(t *testing.T) {
 }
 
 // Shared ports allow one HTTP connection, so later clients can connect only if upgraded connections no longer count.
-func TestWebSocketsEndWithServe(t *testing.T) {
+func TestWebSocketsCloseWhenServeStops(t *testing.T) {
 	rig := newWSRig(t, Config{}, WebSocketOptions{}, echo)
 	var clients []*wsClient
 	for _, port := range append(portKinds, "shared") {
@@ -172,7 +172,7 @@ func TestWebSocketsEndWithServe(t *testing.T) {
 	}
 }
 
-func TestUpgradeAfterServeIsRefused(t *testing.T) {
+func TestUpgradeIsRefusedAfterServeStops(t *testing.T) {
 	w, err := newTestServer(t, Config{}).NewWebSocket(echo, WebSocketOptions{})
 	if err != nil {
 		t.Fatal(err)
@@ -188,7 +188,7 @@ func TestUpgradeAfterServeIsRefused(t *testing.T) {
 	rig.send("shared", upgradeRequest()).expectResponse(http.StatusServiceUnavailable, "not running")
 }
 
-func TestViolationClosesAfterTheProtocolsLastBytes(t *testing.T) {
+func TestWebSocketViolationSendsCloseFrameAfterHandlerOutput(t *testing.T) {
 	rig := newWSRig(t, Config{}, WebSocketOptions{RejectText: true}, echo)
 	c := rig.send("shared", upgradeRequest())
 	c.expectResponse(http.StatusSwitchingProtocols, "")
@@ -230,7 +230,7 @@ func TestUpgradeRefusals(t *testing.T) {
 	}
 }
 
-func TestPageLoadedByAHostNameIsNotALoopbackClient(t *testing.T) {
+func TestHostNameOriginIsNotTreatedAsLoopback(t *testing.T) {
 	rig := newWSRig(t, Config{}, WebSocketOptions{}, func(_ context.Context, c *Conn) { fmt.Fprint(c, isLoopback(c.RemoteAddr())) })
 	for origin, want := range map[string]string{"http://mq": "false", "http://localhost:3000": "true"} {
 		c := rig.send("shared", upgradeRequest("Origin: "+origin))

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/management/nodequery"
 )
 
-func TestAttemptsToLogInAreCounted(t *testing.T) {
+func TestLoginAttemptsAreCounted(t *testing.T) {
 	w := newWorld(t)
 	w.server.cfg.Attempts.Sources = true
 	w.do(`PUT /api/users/anna {"password":"geheim","tags":"management"}`)
@@ -75,7 +75,7 @@ func TestOnlyAResetQueryClearsLoginAttempts(t *testing.T) {
 	}
 }
 
-func TestNewPasswordsFollowTheRule(t *testing.T) {
+func TestNewPasswordsMustPassValidation(t *testing.T) {
 	w := newWorld(t)
 	w.server.cfg.Passwords = auth.PasswordRule{By: auth.MinPasswordLength, MinLength: 5}
 	w.rewire()

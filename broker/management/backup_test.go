@@ -55,7 +55,7 @@ func (w *world) enableBackups() {
 }
 
 // The backup and restore routes transfer a binary file, so the recorded JSON responses do not cover them.
-func TestTheBackupRouteWritesWhatTheRestoreRouteReads(t *testing.T) {
+func TestBackupAndRestoreRoutesRoundTrip(t *testing.T) {
 	w := populatedWorld(t)
 	file := httptest.NewRecorder()
 	w.server.Operator().ServeHTTP(file, httptest.NewRequest(http.MethodGet, backupPath+"?vhost=%2F&queue=led", nil))

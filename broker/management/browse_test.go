@@ -128,7 +128,7 @@ func TestDeleteMoveAndRequeueMessages(t *testing.T) {
 	}
 }
 
-func TestMessagesAreMovedWhereTheCallerMayPublish(t *testing.T) {
+func TestMoveChecksPublishPermissionOnTheDestination(t *testing.T) {
 	w := newWorld(t)
 	w.keep(3)
 	w.addUser("m", "management", "/")

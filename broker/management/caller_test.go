@@ -155,7 +155,7 @@ func TestRoutesEnforceTagsAndVHostAccess(t *testing.T) {
 	}
 }
 
-func TestListsShowWhatTheCallerMaySee(t *testing.T) {
+func TestListsAreFilteredByCallerPermissions(t *testing.T) {
 	w := newWorld(t)
 	w.do("PUT /api/vhosts/v")
 	w.do("PUT /api/vhosts/other")

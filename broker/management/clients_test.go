@@ -78,7 +78,7 @@ func TestCipherSuitesUseErlangNames(t *testing.T) {
 	}
 }
 
-func TestSessionsHaveRabbitMQsShape(t *testing.T) {
+func TestSessionJSONMatchesRabbitMQ(t *testing.T) {
 	w := newWorld(t)
 	w.clients = []Connection{DescribeConnection("n1", &core.Info{Name: "c", VHost: "/", User: "u", Protocol: "Web AMQP 1-0", ContainerID: "app-7"}, 0, nil)}
 	w.amqpSessions = []Session{DescribeSession(&core.SessionInfo{Channel: 4}), DescribeSession(&core.SessionInfo{

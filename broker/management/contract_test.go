@@ -43,7 +43,7 @@ const memoryContract = `connection_readers connection_writers connection_channel
 	stream_queue_replica_reader_procs stream_queue_coordinator_procs plugins metadata_store other_proc metrics mgmt_db mnesia quorum_ets
 	metadata_store_ets other_ets binary msg_index code atom other_system allocated_unused reserved_unallocated strategy total`
 
-func TestStrictClientsFindTheirFields(t *testing.T) {
+func TestResponsesIncludeFieldsRequiredByStrictClients(t *testing.T) {
 	w := newWorld(t)
 	if _, err := w.top.Apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "q1", Durable: true, Group: 1}}); err != nil {
 		t.Fatal(err)

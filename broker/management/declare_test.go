@@ -30,7 +30,7 @@ func TestQueuesAndExchangesAreDeclared(t *testing.T) {
 	})
 }
 
-func TestBindingsAreFoundByTheirProperties(t *testing.T) {
+func TestBindingLookupByPropertiesKey(t *testing.T) {
 	w := newWorld(t)
 	w.do(`PUT /api/queues/%2F/q {}`)
 	w.do(`PUT /api/exchanges/%2F/x {}`)
@@ -93,7 +93,7 @@ func TestAMQPPermissionsApplyOverHTTP(t *testing.T) {
 	}
 }
 
-func TestTopicPermissionsHoldForBindings(t *testing.T) {
+func TestTopicPermissionsApplyToBindings(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("m", "management", "/")
 	w.topics = []auth.TopicPermission{{User: "m", VHost: "/", Exchange: "amq.topic", Write: ".*", Read: "^a"}}

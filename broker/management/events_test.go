@@ -62,7 +62,7 @@ func TestEventStreamSendsChangedResponses(t *testing.T) {
 }
 
 // A stream logs in once and lasts until the password changes. Denied paths are reported in events, but not logged.
-func TestAStreamOfEventsIsOneLogin(t *testing.T) {
+func TestEventStreamCountsAsOneLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.addUser("m", "management")
@@ -95,7 +95,7 @@ func TestAStreamOfEventsIsOneLogin(t *testing.T) {
 }
 
 // A stream that follows a node's log receives each line once, and frees its slot when it ends.
-func TestEventsFollowALog(t *testing.T) {
+func TestEventStreamTailsANodeLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		const log = "/api/warren/nodes/n1/log?lines=9"

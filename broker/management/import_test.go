@@ -161,7 +161,7 @@ var acceptedForms = []struct{ file, get, want string }{
 	{`"queues":[{"vhost":"/","name":"q"},{"vhost":"/","name":"q"}]`, "queues?columns=name", `[{"name":"q"}]`},
 }
 
-func TestFormsOfOtherVersionsAreImported(t *testing.T) {
+func TestImportAcceptsFormatsOfOtherRabbitMQVersions(t *testing.T) {
 	for _, c := range acceptedForms {
 		newWorld(t).steps([]step{{"POST /api/definitions {" + c.file + "}", 204, ""}, {"GET /api/" + c.get, 200, c.want}})
 	}
@@ -180,7 +180,7 @@ func TestImportUsesOneOfDuplicateEntries(t *testing.T) {
 	wantNotes(t, "warnings", report.Warnings, `queue "a" in vhost "/": it already exists with different properties`)
 }
 
-func TestEntriesAfterABadOneAreImported(t *testing.T) {
+func TestImportContinuesAfterAnInvalidEntry(t *testing.T) {
 	w := newWorld(t)
 	code, report := w.post("/api/definitions", `{"vhosts":[{"name":"bad","default_queue_type":"x"},{"name":"v"}],"global_parameters":7,
 		"exchanges":[{"vhost":"v","name":"bad","type":"x"},{"vhost":"v","name":"x","type":"topic"}],
@@ -196,7 +196,7 @@ func TestEntriesAfterABadOneAreImported(t *testing.T) {
 	w.steps([]step{{"GET /api/policies/v/p", 200, "expires"}, {"GET /api/exchanges/v/x/bindings/source?columns=destination", 200, `[{"destination":"q"}]`}})
 }
 
-func TestAnImportGrantsNothingWithoutItsRestrictions(t *testing.T) {
+func TestImportWithholdsPermissionsIfARestrictionFailsToImport(t *testing.T) {
 	const rules = `"configure":".*","write":".*","read":".*"`
 	const user, vhost = `"users":[{"name":"u","tags":""}]`, `"vhosts":[{"name":"v"}]`
 	for name, c := range map[string][]string{
@@ -234,7 +234,7 @@ func inUTF16(order binary.AppendByteOrder, text string) string {
 	return string(b)
 }
 
-func TestDefinitionsAreReadInTheEncodingsOfWindows(t *testing.T) {
+func TestImportAcceptsWindowsTextEncodings(t *testing.T) {
 	const file = "{\r\n\"queues\":[{\"vhost\":\"/\",\"name\":\"é🐇\"}]}\r\n"
 	for _, text := range []string{file, "\ufeff" + file} {
 		for _, encoded := range []string{text, inUTF16(binary.LittleEndian, text), inUTF16(binary.BigEndian, text)} {
@@ -269,7 +269,7 @@ func TestImportWarningHeadersAreBounded(t *testing.T) {
 	}
 }
 
-func TestTheCommandLineImportsMoreThanTheHTTPBodyLimit(t *testing.T) {
+func TestCommandLineImportMayExceedTheHTTPBodyLimit(t *testing.T) {
 	w := newWorld(t)
 	w.server.cfg.MaxBodyBytes = 10
 	w.rewire()

@@ -54,7 +54,7 @@ func TestSettingAShovelRequiresAccessToItsLocalVHosts(t *testing.T) {
 	}
 }
 
-func TestAnImportTakesAMQP10Shovels(t *testing.T) {
+func TestImportAcceptsAMQP10Shovels(t *testing.T) {
 	w := newWorld(t)
 	code, report := w.post("/api/definitions/%2F", `{"parameters":[
 		{"component":"shovel","name":"new","value":`+shovelValue(`"dest-protocol":"amqp10","dest-address":"/queues/b"`)+`},
@@ -134,7 +134,7 @@ func TestLoopingShovelsAndMissingUpstreamsCauseWarnings(t *testing.T) {
 	}
 }
 
-func TestPausingAShovelFromAnExchangeWarns(t *testing.T) {
+func TestPausingAShovelWithAnExchangeSourceWarns(t *testing.T) {
 	for source, warns := range map[string]bool{
 		`"src-queue":"a"`:                                   false,
 		`"src-exchange":"amq.topic"`:                        true,

@@ -32,7 +32,7 @@ func (w *world) ForgetNode(_ context.Context, node string, force bool) error {
 	return nil
 }
 
-func TestNodesAreForgotten(t *testing.T) {
+func TestForgetNodeRoute(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
 		{"DELETE /api/warren/nodes/n1", 409, `{"error":"conflict","reason":"stop it first"}`},
@@ -110,7 +110,7 @@ func TestMaintenance(t *testing.T) {
 	}
 }
 
-func TestTheLogOfANode(t *testing.T) {
+func TestNodeLogRoute(t *testing.T) {
 	newWorld(t).steps([]step{
 		{"GET /api/warren/nodes/n1/log", 200, `{"lines":["50 lines after 0"],"next":12}`},
 		{"GET /api/warren/nodes/n1/log?lines=3&after=7", 200, `{"lines":["3 lines after 7"],"next":12}`},

@@ -499,7 +499,7 @@ func TestQueues(t *testing.T) {
 	})
 }
 
-func TestBindingsBeginWithTheImplicitOnes(t *testing.T) {
+func TestDefaultExchangeBindingsAreListedFirst(t *testing.T) {
 	w := newWorld(t)
 	declare(t, w, "q1")
 	for _, key := range []string{"", "a b"} {

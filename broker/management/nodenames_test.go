@@ -42,7 +42,7 @@ func TestNodeNamesMatchWithoutPrefix(t *testing.T) {
 	}
 }
 
-func TestNodesAreFoundByRabbitMQsNames(t *testing.T) {
+func TestRabbitMQStyleNodeNamesAreResolved(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
 		{"GET /api/nodes/rabbit@n1?columns=name", 200, `{"name":"n1"}`},

@@ -116,7 +116,7 @@ func (d apiDocument) misfitOfObject(schema, v map[string]any, where string) stri
 }
 
 // This checks the rules of OpenAPI 3.1 for the features that the document uses.
-func TestTheDocumentIsOpenAPIAndHasEveryRoute(t *testing.T) {
+func TestOpenAPIDocumentIsValidAndCoversEveryRoute(t *testing.T) {
 	w := newWorld(t)
 	d := documented(t, w)
 	if d["openapi"] != "3.1.0" || d.at("info", "title") == nil || d.at("info", "version") == nil {

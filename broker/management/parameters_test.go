@@ -33,7 +33,7 @@ func TestParameters(t *testing.T) {
 	})
 }
 
-func TestTheClusterHasAName(t *testing.T) {
+func TestClusterNameRoutes(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
 		{`GET /api/global-parameters`, 200, `[{"name":"cluster_name","value":"warren"},{"name":"internal_cluster_id","value":"c1"}]`},
@@ -127,7 +127,7 @@ func TestClearAllUserLimits(t *testing.T) {
 	})
 }
 
-func TestAVHostCanBeProtected(t *testing.T) {
+func TestVHostDeletionProtection(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
 		{"PUT /api/vhosts/v", 201, ""},
@@ -142,7 +142,7 @@ func TestAVHostCanBeProtected(t *testing.T) {
 	})
 }
 
-func TestDeprecatedFeaturesAreThoseInUse(t *testing.T) {
+func TestDeprecatedFeaturesInUseAreReported(t *testing.T) {
 	w := newWorld(t)
 	w.steps([]step{
 		{"GET /api/deprecated-features/used", 200, `[]`},

@@ -76,7 +76,7 @@ func TestPagesSortedByStatisticCoverTheList(t *testing.T) {
 }
 
 // Queues outside the page are neither described nor queried.
-func TestAPageCostsTheSameInALongList(t *testing.T) {
+func TestPageCostIsIndependentOfQueueCount(t *testing.T) {
 	type cost struct{ placed, looked int }
 	costs := make(map[string][]cost)
 	for _, length := range []int{100, 5000} {
@@ -170,7 +170,7 @@ func TestPagesMatchTheListForEverySortColumn(t *testing.T) {
 }
 
 // A list of any length can be sorted by head timestamps or averages, even if it does not show that column.
-func TestLongListsAreSortedByFirstMessagesAndAverages(t *testing.T) {
+func TestLongListsCanBeSortedByHeadTimestampOrAverage(t *testing.T) {
 	w := newWorld(t)
 	const length = 2*api.MaxPageSize + 1
 	for i := range length { // only the first queue has a timestamp, and it is last by name; later queues have had more messages

@@ -16,7 +16,7 @@ func ledByN1(followers ...Follower) []Sight {
 
 func voting(node string) Follower { return Follower{Node: node, Voter: true, Last: 50} }
 
-func TestWhatReadinessWaitsFor(t *testing.T) {
+func TestReadinessConditions(t *testing.T) {
 	all, others := []string{"n1", "n2", "n3"}, []string{"n1", "n3"}
 	elsewhere := []string{"n1", "n3", "n4"}
 	restarted := ledByN1(voting("n2"), voting("n3"))

@@ -61,7 +61,7 @@ func TestRebalanceSelectsQueues(t *testing.T) {
 	}
 }
 
-func TestRebalanceReportsWhatIsUnfinished(t *testing.T) {
+func TestRebalanceReportsPendingTransfers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := rebalanceWorld(t)
 		w.balancer.targets[7] = "n2"

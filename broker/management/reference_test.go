@@ -15,7 +15,7 @@ import (
 
 var writeDocs = flag.Bool("docs", false, "write docs/reference/http-api.md")
 
-func TestTheReferenceHasAllRoutesAndNoOthers(t *testing.T) {
+func TestAPIReferenceMatchesRegisteredRoutes(t *testing.T) {
 	s := newWorld(t).server
 	left := maps.Clone(routeSummaries)
 	for _, r := range s.gate.Endpoints() {

@@ -52,7 +52,7 @@ func (s *fakeReplicas) Recover(_ context.Context, group uint64) (Remains, error)
 	return Remains{Group: group, Missing: []string{"n2", "n3"}, Heir: "n1"}, s.tell("recover", group, "")
 }
 
-func TestReplicasOfQueues(t *testing.T) {
+func TestQueueReplicaRoutes(t *testing.T) {
 	w := newWorld(t)
 	for i, name := range []string{"orders", "other", "mine"} {
 		q := topology.Queue{VHost: "/", Name: name, Durable: name != "mine", Group: uint64(7 + i)}
@@ -109,7 +109,7 @@ func TestReplicasOfQueues(t *testing.T) {
 }
 
 // A leaderless queue can be deleted, except with if-unused or if-empty.
-func TestAQueueWithoutALeaderIsDeleted(t *testing.T) {
+func TestLeaderlessQueueCanBeDeletedOverHTTP(t *testing.T) {
 	w := newWorld(t)
 	if _, err := w.top.Apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: "lost", Durable: true, Group: 7}}); err != nil {
 		t.Fatal(err)

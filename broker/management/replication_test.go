@@ -84,7 +84,7 @@ func TestQuorumCriticalAndLaggingNodes(t *testing.T) {
 	}
 }
 
-func TestANodeHasCaughtUp(t *testing.T) {
+func TestNodeCaughtUpStatus(t *testing.T) {
 	w := newWorld(t)
 	w.groups = []GroupPlan{{ID: 3, Replicas: []string{"n1", "n2", "n3"}}}
 	w.sight = Sight{Node: "n1", Groups: []GroupMember{{Group: 3}}}

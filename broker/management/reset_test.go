@@ -20,7 +20,7 @@ func TestStatisticsOfANodeAreReset(t *testing.T) {
 	}
 }
 
-func TestQueuesOfAUser(t *testing.T) {
+func TestListQueuesDeclaredByAUser(t *testing.T) {
 	w := newWorld(t)
 	w.addUser("u", "administrator", "/")
 	r := httptest.NewRequest("PUT", "/api/queues/%2F/mine", nil)

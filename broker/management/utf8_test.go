@@ -82,7 +82,7 @@ func TestStoredNamesAreNotRevealedWithoutAccess(t *testing.T) {
 	}
 }
 
-func TestNamesNeverAddressAnotherObject(t *testing.T) {
+func TestNamesWithDotsOrSlashesResolveToTheRightQueue(t *testing.T) {
 	w := newWorld(t)
 	declare(t, w, ".", "..", "contents", "é", "é/contents")
 	w.steps([]step{

@@ -200,7 +200,7 @@ func TestConversionFrom091(t *testing.T) {
 // wideData is a data section in a non-minimal encoding, which re-encoding would change.
 var wideData = []byte("\x00\x80\x00\x00\x00\x00\x00\x00\x00\x75\xb0\x00\x00\x00\x02hi")
 
-func TestBareMessageSurvivesWhatTheBrokerAdds(t *testing.T) {
+func TestBrokerAnnotationsLeaveTheBareMessageUnchanged(t *testing.T) {
 	footer := section(w.CodeFooter, symbols("x-sum", int32(1)))
 	for _, body := range [][]byte{wideData, data(""), slices.Concat(data("a"), wideData), section(w.CodeValue, nil), section(w.CodeSequence, w.List{1})} {
 		bare := slices.Concat(properties(uuid, nil, "to"), application("k", w.Decimal64{1}), body)
@@ -239,7 +239,7 @@ func TestBareMessageSurvivesWhatTheBrokerAdds(t *testing.T) {
 	}
 }
 
-func TestModifiedAnnotationsOfAnotherProtocolsMessage(t *testing.T) {
+func TestModifiedOutcomeAnnotatesANonAMQP10Message(t *testing.T) {
 	encoded, err := wire.Properties{Headers: wire.Table{"x-a": "old"}}.Append(nil)
 	if err != nil {
 		t.Fatal(err)
@@ -287,7 +287,7 @@ func TestModifiedAnnotationsCannotReplaceTheBrokersHistory(t *testing.T) {
 	}
 }
 
-func TestHeadersBeyondTheLimitsOf091AreLeftOut(t *testing.T) {
+func TestConversionOmitsHeadersThatExceedAMQP091Limits(t *testing.T) {
 	var many []any
 	for i := range 3000 {
 		many = append(many, fmt.Sprint(i), true)
@@ -323,7 +323,7 @@ func TestInvalidMessagesAreRefused(t *testing.T) {
 	}
 }
 
-func TestReadersSeeTheSections(t *testing.T) {
+func TestViewReadsAMQP10Sections(t *testing.T) {
 	m := publish(t, annotations("x-opt-delivery-time", w.Timestamp(1234), "x-delay", int32(5)),
 		properties(uuid, nil, nil, nil, nil, []byte("c"), nil, nil, nil, nil, "g"), application("k", uint32(7), "CC", "not a route"), data(""))
 	v := message.Of(m)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestNamesThatAreNotUTF8KeepTheirOwnSeries(t *testing.T) {
+func TestInvalidUTF8NamesProduceDistinctSeries(t *testing.T) {
 	names := []string{"a\xff", "a\xfe", "a\uFFFD", "a\xff\xff", "b\xff", "c"}
 	want := []string{"a\uFFFDFF", "a\uFFFDFE", "a\uFFFD", "a\uFFFDFF\uFFFDFF", "b\uFFFD", "c"}
 	var f Families

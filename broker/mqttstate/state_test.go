@@ -181,7 +181,7 @@ func TestAWillIsRetainedWhenItIsReleased(t *testing.T) {
 	}
 }
 
-func TestSessionsExpireWithTheirQueuesAndShares(t *testing.T) {
+func TestSessionExpiryRemovesQueuesAndSharedSubscriptions(t *testing.T) {
 	m := newMachine(t)
 	sub := Share{Name: "g", Filter: "a/#"}
 	for i, k := range []Key{alice, bob} {
@@ -286,7 +286,7 @@ type readOnly struct {
 
 func (r *readOnly) Read(read func(*State)) { r.reads++; read(r.state) }
 
-func TestRetainedMessagesMatchInPiecesAndExpire(t *testing.T) {
+func TestRetainedMessagesAreMatchedInBatchesAndExpire(t *testing.T) {
 	m := newMachine(t)
 	for i := range 3 * matchPiece {
 		m.do(Retain{VHost: "/", Message: Message{Topic: fmt.Sprint("t/", i), Payload: []byte("x"), Expiry: uint32(i % 2 * 10)}})
@@ -319,7 +319,7 @@ func TestRecoveryNeverReusesNumbers(t *testing.T) {
 	}
 }
 
-func TestQueueNamesFit(t *testing.T) {
+func TestQueueNamesStayWithinTheLengthLimit(t *testing.T) {
 	long := strings.Repeat("é", 127)
 	names := []string{QueueName(strings.Repeat("x", MaxClientIDLength)), ShareQueueName(long, "a"), ShareQueueName(long, "b"), ShareQueueName("g", "a\nb"), ShareQueueName("g", "ab")}
 	for i, name := range names {

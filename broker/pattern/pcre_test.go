@@ -59,7 +59,7 @@ func TestPatternsMatchAsInPCRE(t *testing.T) {
 	}
 }
 
-func TestUnsupportedConstructsAreRefusedByName(t *testing.T) {
+func TestErrorNamesTheUnsupportedConstruct(t *testing.T) {
 	for pattern, want := range map[string]string{
 		`a(?R)?`: "recursion", `(a)(?1)`: "recursion", `(a)(?-1)`: "recursion", `(?<n>a)(?&n)`: "recursion", `(?<n>a)(?P>n)`: "recursion",
 		`(a)\g<1>`: "recursion", `(a)?(?(1)b|c)`: "conditional", `(?C1)a`: "callout", `(*UTF8)a`: "(*NAME)", `a(*SKIP)b`: "(*NAME)",

@@ -58,7 +58,7 @@ func TestAllocationsOfABatch(t *testing.T) {
 	})
 }
 
-func TestMessageReaderFollowsChangingNames(t *testing.T) {
+func TestMessageReaderHandlesChangingExchangeAndRoutingKey(t *testing.T) {
 	names := [][2]string{{"x", "a"}, {"x", "a"}, {"x", "b"}, {"", "b"}, {"y", ""}, {"x", "a"}}
 	var builder Builder
 	for _, n := range names {

@@ -121,7 +121,7 @@ func TestDeadLetterReasons(t *testing.T) {
 }
 
 // A dead letter's body is kept until its targets confirm it, even if the rest of its entry is settled.
-func TestDeadLettersKeepTheirEntries(t *testing.T) {
+func TestPendingDeadLettersRetainTheirLogEntries(t *testing.T) {
 	g := newGroup(t)
 	g.do(Configure{1, withDead})
 	for i := range 4 {

@@ -39,7 +39,7 @@ func FuzzExtensions(f *testing.F) {
 	})
 }
 
-func TestValidateRejectsWhatCouldNotBeReadBack(t *testing.T) {
+func TestValidateRejectsUndecodableMessages(t *testing.T) {
 	for name, m := range map[string]Message{
 		"floor above number": {Stamp: &Stamp{Number: 1, Floor: 2}},
 		"truncated value":    {Extensions: Extensions{2, 5, 'x'}},

@@ -6,7 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-func TestOnlyFailuresCountAmongRandomInterruptions(t *testing.T) {
+func TestInterruptedDeliveriesDoNotCountAsFailures(t *testing.T) {
 	const limit = 10
 	rng := newRand(t)
 	for _, quorum := range []bool{false, true} {

@@ -71,7 +71,7 @@ func TestEachRemovalIsCountedOnceUnderItsReason(t *testing.T) {
 	}
 }
 
-func TestALedgerOpensWithTheContentsOfItsQueue(t *testing.T) {
+func TestNewLedgerCountsExistingMessages(t *testing.T) {
 	g := newGroup(t)
 	g.do(Level{level.Third}, Configure{1, Settings{Name: "q", DeadLetters: true}})
 	g.publish([]ID{1}, "a", "b", "c", "d")
@@ -96,7 +96,7 @@ func TestRestoredMessagesAreCountedAsStored(t *testing.T) {
 	}
 }
 
-func TestTheObserverSeesTheRemovalsOfItsTerm(t *testing.T) {
+func TestLedgerObserverSeesRemovalsDuringItsTerm(t *testing.T) {
 	for term, want := range map[uint64]tally{
 		scriptTerm:     {DeadLetteredRejected: 1, DiscardedWithQueue: 2, DeadLetterWithQueue: 1},
 		scriptTerm - 1: {},

@@ -47,7 +47,7 @@ func stampOf(producer, number, floor uint64) *Stamp {
 	return s
 }
 
-func TestEveryKindOfQueueStoresAStampOnce(t *testing.T) {
+func TestEveryQueueTypeDeduplicatesStampedMessages(t *testing.T) {
 	for name, settings := range map[string]Settings{
 		"unconfigured": {}, "classic": {Name: "q"}, "quorum": {Name: "q", Quorum: true}, "stream": {Name: "q", Stream: true},
 		"priority": {Name: "q", MaxPriority: 5}, "delayed": {Name: "q", Delays: "x"}, "history": {Name: "q", Ageless: true},
@@ -87,7 +87,7 @@ func TestARetryReachesExactlyTheQueuesThatLackTheMessage(t *testing.T) {
 	}
 }
 
-func TestAStampOutlivesItsMessage(t *testing.T) {
+func TestStampIsRememberedAfterItsMessageIsRemoved(t *testing.T) {
 	s := newStamper(t)
 	s.expect(false, stampOf(1, 1, 0))
 	s.apply(Purge{Queue: 1, Through: 10})

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestAWindowGrowsAtBothEnds(t *testing.T) {
+func TestDeduplicationWindowGrowsAtBothEnds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var w window
 		var model []byte

@@ -87,7 +87,7 @@ func TestRestoredStreamKeepsItsOffsetsAndRejectsPublishesMeanwhile(t *testing.T)
 	}
 }
 
-func TestRestoreRefusesImpossibleHistories(t *testing.T) {
+func TestRestoreRejectsInvalidMessageMetadata(t *testing.T) {
 	for _, h := range []RestoreSpan{{Due: -1}, {Due: MaxDue + 1}, {Reason: 9}, {Due: 1, Reason: Expired}, {Seq: 20}} {
 		b, err := NewRestoreBuilder(Restore{Queue: 1, Backup: 7, Next: 20})
 		if err != nil {

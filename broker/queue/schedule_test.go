@@ -72,7 +72,7 @@ func BenchmarkEarliestOfAMillion(b *testing.B) {
 	}
 }
 
-func TestSnapshotOfAScheduleThatKeepsChanging(t *testing.T) {
+func TestSnapshotWhileScheduledMessagesChange(t *testing.T) {
 	s := scheduledState(t, 1000)
 	want := s.AppendSnapshot(nil)
 	frozen := s.Freeze()

@@ -43,7 +43,7 @@ func TestStreamIgnoresTTLAndPriority(t *testing.T) {
 	}
 }
 
-func TestTheHeadOfAStream(t *testing.T) {
+func TestStreamHeadReturnsOldestCompleteSegment(t *testing.T) {
 	g := newStream(t, Settings{})
 	q := g.state.Queue(1)
 	if _, ok := q.Head(0); ok || q.First() != 1 {

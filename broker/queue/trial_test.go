@@ -11,7 +11,7 @@ import (
 )
 
 // Until the trial level is enabled, a build that supports it stores the same data as the lower levels.
-func TestTheTrialLevelAddsNothingBeforeItIsOn(t *testing.T) {
+func TestTrialLevelHasNoEffectUntilEnabled(t *testing.T) {
 	var b Builder
 	s, seq := NewState(), uint64(0)
 	publish := func() {

@@ -43,7 +43,7 @@ func TestPreparedMessagesReserveQueueCapacity(t *testing.T) {
 	}
 }
 
-func TestAPartIsNotFinishedWithoutItsMessages(t *testing.T) {
+func TestTxPartCannotFinishWithoutItsMessages(t *testing.T) {
 	s := preparedState(t)
 	if a, _ := s.Apply(decoded(t, 4, time.Unix(1, 0), EncodeCommands(Tx{Step: TxFinish, ID: txFirst}))); a[0].Tx.Status != TxPrepared {
 		t.Errorf("the result is %+v", a[0].Tx)

@@ -85,7 +85,7 @@ func numbered(from, to int) (ms []Message) {
 	return ms
 }
 
-func TestAWindowEndsByTimeAndBySize(t *testing.T) {
+func TestDeduplicationWindowEvictsByAgeAndSize(t *testing.T) {
 	p := newIDPublisher(t, windowOf(time.Minute, 3))
 	p.expect("a b a c b", "a b c")
 	p.expect("d a c", "d a")
@@ -100,7 +100,7 @@ func TestAWindowEndsByTimeAndBySize(t *testing.T) {
 	}
 }
 
-func TestAMessageSetsItsOwnWindow(t *testing.T) {
+func TestMessageHeaderOverridesDeduplicationTTL(t *testing.T) {
 	p := newIDPublisher(t, windowOf(time.Minute, 10))
 	p.send(withID("long", header(ttlHeader, text("120000"))), withID("short", header(ttlHeader, text("1000"))), withID("plain"))
 	p.now = p.now.Add(time.Second)
@@ -130,7 +130,7 @@ func TestNewSettingsApplyToRecordedIDs(t *testing.T) {
 	p.expect("a a", "a a")
 }
 
-func TestOnlyStoredMessagesAreRecordedAndTheyStayRecorded(t *testing.T) {
+func TestDeduplicationRecordsOnlyStoredMessagesAndRetainsTheirIDs(t *testing.T) {
 	c := windowOf(time.Minute, 10)
 	c.Settings.Overflow, c.Settings.MaxLength = RejectPublish, Limit{true, 2}
 	p := newIDPublisher(t, c)
@@ -200,7 +200,7 @@ func TestAQueueKeepsAWindowForEachExchange(t *testing.T) {
 	}
 }
 
-func TestADuplicateCheckIsCopiedButNeverRead(t *testing.T) {
+func TestDuplicateCheckIsKeptByAddFromButOmittedByReadMessage(t *testing.T) {
 	m := viaExchange("a", 7, 1, 300)
 	m.Stamp, m.Extensions = &Stamp{Number: 1}, Extensions(nil).Append(ExtensionMQTT, []byte("a/b"))
 	var b Builder
@@ -235,7 +235,7 @@ func TestAnIdleWindowIsTrimmedInSteps(t *testing.T) {
 	}
 }
 
-func TestWindowsStopGrowingAtTheLimitOfTheGroup(t *testing.T) {
+func TestDeduplicationWindowsObeyThePerGroupLimit(t *testing.T) {
 	p := newIDPublisher(t, windowOf(time.Minute, 1000))
 	for _, c := range []struct{ others, want uint64 }{{MaxDeduplicationIDs, guaranteedIDs}, {MaxDeduplicationIDs - 300, 300}} {
 		p.state.totals.DeduplicationIDs = c.others + p.state.Queue(1).DeduplicationIDs()
@@ -246,7 +246,7 @@ func TestWindowsStopGrowingAtTheLimitOfTheGroup(t *testing.T) {
 	}
 }
 
-func TestASnapshotSharesAWindowThatKeepsChanging(t *testing.T) {
+func TestDeduplicationWindowSnapshotIsCopyOnWrite(t *testing.T) {
 	p := newIDPublisher(t, windowOf(time.Minute, 2*blockEntries+7))
 	p.send(numbered(0, 3*blockEntries+50)...)
 	want := p.state.AppendSnapshot(nil)

@@ -118,7 +118,7 @@ func (c *testCluster) expectRates(want map[*client]float64) {
 	}
 }
 
-func TestNodesShareARateByDemand(t *testing.T) {
+func TestRateQuotaIsSplitAcrossNodesByDemand(t *testing.T) {
 	withCluster(t, func(c *testCluster) {
 		c.set(shop, topology.MaxPublishRate, 600)
 		a := c.flood(0, "bob", 1)
@@ -141,7 +141,7 @@ func TestNodesShareARateByDemand(t *testing.T) {
 	})
 }
 
-func TestAUsersRateDoesNotDelayOtherUsers(t *testing.T) {
+func TestUserRateQuotaDoesNotDelayOtherUsers(t *testing.T) {
 	withCluster(t, func(c *testCluster) {
 		c.set(shop, topology.MaxPublishRate, 300)
 		c.set(alice, topology.MaxPublishByteRate, 5000)
@@ -224,7 +224,7 @@ func TestACanceledPublishGivesUpItsTurn(t *testing.T) {
 	})
 }
 
-func TestAReasonFitsAShortString(t *testing.T) {
+func TestBlockedReasonFitsInAShortString(t *testing.T) {
 	if reason := newCause(Tenant{Name: strings.Repeat("é", 200)}, storedBytes, 1<<63-1, false).Reason; len(reason) > 255 {
 		t.Errorf("%d bytes: %s", len(reason), reason)
 	}

@@ -24,7 +24,7 @@ func (f *fixture) windows(r Result) string {
 	return strings.Join(list, ", ")
 }
 
-func TestWindowsApplyToTheQueuesBehindTheirExchange(t *testing.T) {
+func TestExchangeDeduplicationAppliesToDestinationQueues(t *testing.T) {
 	f := newFixture(t)
 	for _, q := range []string{"a", "b", "c"} {
 		f.queue(q)

@@ -231,7 +231,7 @@ func TestHeadersMatch(t *testing.T) {
 	}
 }
 
-func TestExchangesOfOtherKinds(t *testing.T) {
+func TestRoutingWithBuiltInAndAlternateExchanges(t *testing.T) {
 	f := newFixture(t)
 	for _, q := range []string{"a", "b", "c", "amq.topic"} {
 		f.apply(topology.DeclareQueue{Queue: topology.Queue{VHost: "/", Name: q}, ServerNamed: true})

@@ -42,7 +42,7 @@ func TestAMQP10Definitions(t *testing.T) {
 	}
 }
 
-func TestAnAddressWithoutItsProtocolGetsOnlyAHint(t *testing.T) {
+func TestAddressWithoutProtocolErrorSuggestsAMQP10(t *testing.T) {
 	const want = "src-address is an AMQP 1.0 address; set src-protocol to amqp10, or use src-queue or src-exchange"
 	if _, err := parse10(keys{"src-protocol": nil}); err == nil || err.Error() != want {
 		t.Errorf("got %v, want %q", err, want)

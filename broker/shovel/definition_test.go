@@ -22,7 +22,7 @@ func parse(changes keys) (*Definition, error) {
 	return Parse("s", value)
 }
 
-func TestInvalidDefinitionsAreRefusedWithoutTheirPasswords(t *testing.T) {
+func TestInvalidDefinitionErrorsDoNotLeakPasswords(t *testing.T) {
 	const uri = "amqp://u:secret@h"
 	for want, changes := range map[string]keys{
 		`Key "src-uri" not found in s`:                         {"src-uri": nil},
@@ -61,7 +61,7 @@ func TestInvalidDefinitionsAreRefusedWithoutTheirPasswords(t *testing.T) {
 	}
 }
 
-func TestOldKeysApplyAndIneffectiveKeysAreNamed(t *testing.T) {
+func TestLegacyKeysApplyAndIgnoredKeysCauseWarnings(t *testing.T) {
 	d, err := parse(keys{
 		"prefetch-count": int64(7), "delete-after": "queue-length", "src-delete-after": int64(3), "add-timestamp-header": true,
 		"reconnect-delay": 0.5, "dest-queue": "q", "dest-exchange-key": "k", "dest-queue-args": []any{},
@@ -89,7 +89,7 @@ func TestDeleteAfterTakesWholeNumbersInAnyNotation(t *testing.T) {
 	}
 }
 
-func TestRewriteChangesOnlyWhatTheKeysName(t *testing.T) {
+func TestRewriteChangesOnlyConfiguredFields(t *testing.T) {
 	// Headers out of order and with a duplicate, which decoding and encoding would not preserve.
 	const headers = "\x00\x00\x00\x0c\x01zt\x01\x01at\x00\x01zt\x00"
 	for _, c := range []struct {

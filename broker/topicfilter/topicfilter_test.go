@@ -147,7 +147,7 @@ func FuzzTrees(f *testing.F) {
 	f.Fuzz(func(t *testing.T, in string) { checkTrees(t, strings.Split(in[:min(len(in), 512)], " ")) })
 }
 
-func TestTopicsSkipWhatCannotMatch(t *testing.T) {
+func TestTopicSearchSkipsNonMatchingRanges(t *testing.T) {
 	var topics Topics[int]
 	for i := range 10_000 {
 		topics.Set(fmt.Sprintf("site/%d/sensor/%d", i%10, i), i)

@@ -73,7 +73,7 @@ func TestInvalidDeduplicationIsRefused(t *testing.T) {
 	}
 }
 
-func TestAnExchangeCannotBeRedeclaredWithOtherDeduplication(t *testing.T) {
+func TestExchangeRedeclareRejectsDifferentDeduplicationSettings(t *testing.T) {
 	top := atLevel(level.Second)
 	must(t, top, exchange("old", Fanout))
 	top.SetLevel(level.Third)

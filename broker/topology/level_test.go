@@ -63,7 +63,7 @@ func TestRedeclareComparesTheArgumentsOfTheQueueType(t *testing.T) {
 	}
 }
 
-func TestRedeclareReportsTheFirstDifferenceInTheOrderOfTheQueueType(t *testing.T) {
+func TestRedeclareComparesArgumentsInTypeSpecificOrder(t *testing.T) {
 	top := New()
 	must(t, top, durable("q", Arguments{queueType: quorum}))
 	_, err := top.Apply(durable("q", Arguments{queueType: quorum, "x-message-ttl": int64(1), "x-delivery-limit": int64(1)}))
@@ -88,7 +88,7 @@ func TestEveryQueueTypeCanBeTheDefault(t *testing.T) {
 }
 
 // Each command was refused by release 820c1b9, so a replica at level 1 must refuse it too.
-func TestLevel1RefusesWhatLevel2Adds(t *testing.T) {
+func TestLevel1RejectsLevel2Features(t *testing.T) {
 	timeout := func(ms int64) Arguments { return Arguments{queueType: quorum, "x-consumer-timeout": ms} }
 	for name, c := range map[string]Command{
 		"another consumer timeout":   durable("q", timeout(2)),
@@ -114,7 +114,7 @@ func TestLevel1RefusesWhatLevel2Adds(t *testing.T) {
 	}
 }
 
-func TestRaisingTheLevelMatchesStoredPoliciesAgain(t *testing.T) {
+func TestRaisingTheLevelReevaluatesPolicies(t *testing.T) {
 	top := atLevel(level.First)
 	limit := SetPolicy{VHost: "/", Policy: policy.Policy{Name: "p", Pattern: "^.$", Definition: map[string]any{"max-length": int64(1)}}}
 	must(t, top, limit, durable("a", nil), durable("é", nil))

@@ -40,7 +40,7 @@ func runLinkSteps(t *testing.T, top *Topology, steps []linkStep) {
 	}
 }
 
-func TestOnlyAResumeEndsThePauseOfALink(t *testing.T) {
+func TestLinkStaysPausedUntilResumed(t *testing.T) {
 	runLinkSteps(t, New(), []linkStep{
 		{"create", SetParameter{shovelWith("a")}, Link{1, NotPaused}},
 		{"set again", SetParameter{shovelWith("a")}, Link{1, NotPaused}},

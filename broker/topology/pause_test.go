@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/level"
 )
 
-func TestAPauseOutlastsRedeclarationAndSnapshots(t *testing.T) {
+func TestQueuePauseSurvivesRedeclarationAndSnapshots(t *testing.T) {
 	top := New()
 	declare, pause := durable("q", nil), PauseQueue{VHost: DefaultVHost, Name: "q", Paused: true}
 	decoded, err := DecodeCommand(EncodeCommand(pause))

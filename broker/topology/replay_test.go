@@ -12,7 +12,7 @@ import (
 
 // Replaying a level 1 log must produce the same results, changes and snapshots as in release 820c1b9. The digest was computed
 // by that release and must never be updated.
-func TestLevel1ReplaysAsReleased(t *testing.T) {
+func TestLevel1ReplayMatchesTheReleasedVersion(t *testing.T) {
 	const released = "c2b1cce42f5c75eeef9bfcb2e21eb3c40ffe67b45f56ec552672131ce19c9bcb"
 	rng := rand.New(rand.NewPCG(1, 2))
 	pick := func(list ...string) string { return list[rng.IntN(len(list))] }

@@ -163,7 +163,7 @@ func TestParseTraceparent(t *testing.T) {
 	}
 }
 
-func TestAMQP10MessagesHaveTheirParentInASection(t *testing.T) {
+func TestTraceparentIsReadFromAMQP10Sections(t *testing.T) {
 	for code, key := range map[uint64]any{wire10.CodeMessageAnnotations: wire10.Symbol(header), wire10.CodeApplicationProperties: header} {
 		encoded := wire10.AppendValue(nil, wire10.Described{Descriptor: code, Value: wire10.Map{{Key: key, Value: sampled}}})
 		var m queue.Message

@@ -191,7 +191,7 @@ func TestABacklogSpillsAndComesBackInOrder(t *testing.T) {
 	}
 }
 
-func TestAQueueThatIsConsumedNeverTouchesTheDisk(t *testing.T) {
+func TestQueueWithoutBacklogNeverSpills(t *testing.T) {
 	withSpiller(t, func(t *testing.T, s *spilling) {
 		for seq := uint64(1); seq <= 1000; seq++ {
 			s.send([]queue.ID{q1}, numbered(seq, 10<<10))

@@ -55,7 +55,7 @@ func checkAccepted(t *testing.T, raw []byte) {
 	mustProperties(t, p)
 }
 
-func TestTheBrokersHeadersDoNotCountAgainstTheLimit(t *testing.T) {
+func TestBrokerAddedHeadersAreExemptFromTheEntryLimit(t *testing.T) {
 	checkAccepted(t, rawHeaders(TableEntriesMax))
 	checkAccepted(t, rawHeaders(TableEntriesMax, brokerHeaders[:]...))
 	for name, raw := range map[string][]byte{
@@ -83,7 +83,7 @@ func TestTheBrokersHeadersDoNotCountAgainstTheLimit(t *testing.T) {
 	}
 }
 
-func TestTheCostliestHeadersOfADefaultFrameCanBeDecoded(t *testing.T) {
+func TestWorstCaseHeadersInADefaultSizeFrameCanBeDecoded(t *testing.T) {
 	smallTable := appendBytes([]byte("F"), []byte("\x00V"))
 	array := appendBytes([]byte("\x01aA"), slices.Repeat(smallTable, (128<<10-32)/len(smallTable)))
 	checkAccepted(t, appendBytes(appendShort(nil, uint16(HasHeaders)), array))

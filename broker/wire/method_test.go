@@ -123,7 +123,7 @@ func TestParseMethodErrors(t *testing.T) { // compatibility row A10
 	}
 }
 
-func TestAppendMethodFrameNeverBreaksAFrame(t *testing.T) {
+func TestAppendMethodFrameAlwaysWritesAValidFrame(t *testing.T) {
 	m := &QueueDeclare{Queue: strings.Repeat("q", 300), Arguments: Table{"k": struct{}{}}}
 	frame := AppendMethodFrame([]byte("before"), 1, m)
 	f, err := NewReader(bytes.NewReader(frame[len("before"):]), 4096).ReadFrame()

@@ -152,7 +152,7 @@ func TestReaderAllocatesOnlyForReceivedBytes(t *testing.T) {
 	}
 }
 
-func TestReaderBufferFollowsTraffic(t *testing.T) {
+func TestReaderBufferResizesWithTraffic(t *testing.T) {
 	body := AppendFrame(nil, FrameBody, 1, bytes.Repeat([]byte("b"), 1000))
 	r := NewReader(bytes.NewReader(bytes.Repeat(body, 1000)), 4096)
 	if _, err := readAll(r); err != io.EOF {

@@ -9,7 +9,7 @@ func TestReplyTextsAreUTF8(t *testing.T) {
 	}
 }
 
-func TestOnlyRoutingKeysOfMessagesMayBeAnyBytes(t *testing.T) {
+func TestOnlyMessageRoutingKeysMayBeInvalidUTF8(t *testing.T) {
 	const bad = "a\xff"
 	for m, accepted := range map[Method]bool{
 		&BasicPublish{RoutingKey: bad}: true, &BasicDeliver{RoutingKey: bad}: true, &BasicGetOk{RoutingKey: bad}: true, &BasicReturn{RoutingKey: bad}: true,

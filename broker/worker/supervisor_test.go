@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/workerstate"
 )
 
-func TestAWorkerLearnsWhyItStops(t *testing.T) {
+func TestWorkerReceivesTheStopCause(t *testing.T) {
 	withSupervisor(t, func(t *testing.T, f *fixture) {
 		for _, step := range []struct {
 			command topology.Command
@@ -139,7 +139,7 @@ func TestAFailedWorkerIsRetriedWithBackoff(t *testing.T) {
 	})
 }
 
-func TestWithoutAReconnectDelayOnlyARestartRetries(t *testing.T) {
+func TestZeroReconnectDelayDisablesAutomaticRetries(t *testing.T) {
 	withSupervisor(t, func(t *testing.T, f *fixture) {
 		f.delay, f.run = 0, func(context.Context, *Handle) error { return errors.New("refused") }
 		f.define(set("s", "first"))
@@ -201,7 +201,7 @@ func TestEveryDefinedWorkerHasAStatus(t *testing.T) {
 	})
 }
 
-func TestNothingRunsOrIsPolledWithoutARunnableWorker(t *testing.T) {
+func TestSupervisorIsIdleWithoutRunnableWorkers(t *testing.T) {
 	withSupervisor(t, func(t *testing.T, f *fixture) {
 		f.define(topology.DeclareExchange{Exchange: topology.Exchange{VHost: "/", Name: "x", Type: topology.Fanout}})
 		f.View(func(t *topology.Topology) { t.SetLevel(level.Second) })

@@ -140,7 +140,7 @@ func randomCommand(rng *rand.Rand, s *State) Command {
 	return command
 }
 
-func TestARestoredReplicaStaysEqual(t *testing.T) {
+func TestReplicaRestoredFromSnapshotMatchesOriginal(t *testing.T) {
 	rng, definitions := rand.New(rand.NewPCG(1, 2)), topology.New()
 	first, second := New(), New()
 	for i := range 1000 {

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func TestFreeBlocksAreCountedInFragments(t *testing.T) {
+func TestFreeSpaceUsesFrsizeAsBlockSize(t *testing.T) {
 	for _, s := range []unix.Statfs_t{{Bavail: 10, Bsize: 1 << 20, Frsize: 4096}, {Bavail: 10, Bsize: 4096}} {
 		if got := availableBytes(&s); got != 40960 {
 			t.Errorf("availableBytes(%+v) = %d, want 40960", s, got)

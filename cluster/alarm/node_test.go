@@ -94,7 +94,7 @@ func reason(a *Alarms, to ...queue.ID) string {
 	return why
 }
 
-func TestTheAlarmComesBeforeAFastPublisherFillsASmallNode(t *testing.T) {
+func TestMemoryAlarmFiresBeforeAFastPublisherExhaustsMemory(t *testing.T) {
 	const total, free = 256 << 20, 1 << 40
 	g := &gauge{used: 40 << 20, total: total, free: free}
 	run(t, g, func(t *testing.T, a *Alarms, _ *[]Kind) {
@@ -234,7 +234,7 @@ func TestLimitsCanBeChanged(t *testing.T) {
 }
 
 // A limit below the space that the node needs would raise the alarm too late.
-func TestTheDiskLimitIsAtLeastWhatTheNodeNeeds(t *testing.T) {
+func TestDiskFreeLimitIsRaisedToTheRequiredMinimum(t *testing.T) {
 	g := &gauge{used: 1, total: 1000, free: 149}
 	for _, c := range []struct {
 		limit, want uint64

@@ -67,7 +67,7 @@ func TestAMissingMessageFailsTheBackup(t *testing.T) {
 	}
 }
 
-func TestABackupHasTheAnnotationsOfConsumers(t *testing.T) {
+func TestBackupIncludesAnnotationsAddedByConsumers(t *testing.T) {
 	_, log := interleaved(t, 2, 1)
 	commands, err := queue.Decode(log[0])
 	if err != nil {

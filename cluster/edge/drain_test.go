@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/queue"
 )
 
-func TestDrainsAndModificationsSurviveTheWire(t *testing.T) {
+func TestDrainsAndModificationsRoundTrip(t *testing.T) {
 	for _, r := range []leader.Request{
 		leader.Drain{Sub: 1, KeepCredit: true},
 		leader.Settle{Sub: 1, Spans: []leader.Span{}, Modification: &leader.Modification{Annotations: []byte("a"), NotBefore: 2}},
@@ -131,7 +131,7 @@ func TestNegativeCreditSurvivesResume(t *testing.T) {
 	}
 }
 
-func TestAPurgeEndsADelayThatWasInFlight(t *testing.T) {
+func TestPurgeCancelsAnInFlightDelayedRequeue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newConsumerRig(t)
 		sub, h := r.subscribe(1)

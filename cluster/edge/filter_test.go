@@ -14,7 +14,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-func TestFiltersAndPositionsSurviveTheWire(t *testing.T) {
+func TestFiltersAndPositionsRoundTrip(t *testing.T) {
 	c := leader.Consumer{Filter: "a = 1", Browse: true, StreamFilter: &filter.Stream{Values: []string{"", "not UTF-8: \xff"}, Unfiltered: true}}
 	encoded, err := proto.Marshal(toConsumer(c))
 	var decoded pb.Consumer

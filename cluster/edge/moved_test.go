@@ -14,7 +14,7 @@ type publishResult chan error
 
 func (r publishResult) Confirmed(_ []uint64, err error) { r <- err }
 
-func TestAMovedMessageThatNoQueueStoresIsRefused(t *testing.T) {
+func TestMovedMessageIsRefusedIfNoQueueStoresIt(t *testing.T) {
 	for name, c := range map[string]struct {
 		message queue.Message
 		want    error

@@ -39,7 +39,7 @@ func TestPreparedMessagesAreDeduplicatedAndScheduled(t *testing.T) {
 	})
 }
 
-func TestACommitFreesTheKeyOfAMessageGroup(t *testing.T) {
+func TestCommittedAckUnblocksItsMessageGroup(t *testing.T) {
 	for _, fault := range []txFault{noFault, replyLost} { // with replyLost, a new leader finds the part prepared
 		synctest.Test(t, func(t *testing.T) {
 			r := newTxRig(t)

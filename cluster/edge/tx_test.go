@@ -296,7 +296,7 @@ func (r *txRig) inject(fault func(step int) txFault) {
 
 var txShapes = map[string][]queue.ID{"one group": {txLocal}, "two groups": {txLeft}, "three groups": {txLocal, txLeft, txRight}}
 
-func TestATransferSurvivesEachFaultAtEachStep(t *testing.T) {
+func TestTransactionalMoveSurvivesEachFaultAtEachStep(t *testing.T) {
 	for name, to := range txShapes {
 		for fault := stepLost; fault < txFaults; fault++ {
 			for at := range 2*len(to) + 1 {
@@ -318,7 +318,7 @@ func TestATransferSurvivesEachFaultAtEachStep(t *testing.T) {
 	}
 }
 
-func TestTransfersSurviveRandomFaults(t *testing.T) {
+func TestTransactionalMovesSurviveRandomFaults(t *testing.T) {
 	seeds := int64(500)
 	if testing.Short() {
 		seeds = 30
@@ -348,7 +348,7 @@ func wantAbort(t *testing.T, err error, reason queue.TxReason) {
 	}
 }
 
-func TestAFailedCoordinatorBlocksAMessageForSeconds(t *testing.T) {
+func TestMessageIsUnlockedSoonAfterCoordinatorCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTxRig(t)
 		r.fill(txInput, "a")
@@ -374,7 +374,7 @@ func TestAFailedCoordinatorBlocksAMessageForSeconds(t *testing.T) {
 	})
 }
 
-func TestSlowStepsDoNotAbort(t *testing.T) {
+func TestSlowCommitStepsDoNotAbortTheTransaction(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTxRig(t)
 		r.fill(txInput, "a")
@@ -386,7 +386,7 @@ func TestSlowStepsDoNotAbort(t *testing.T) {
 	})
 }
 
-func TestARefusalLeavesTheDeliveryWithItsConsumer(t *testing.T) {
+func TestCommitToFullQueueLeavesDeliveryUnacked(t *testing.T) {
 	for _, full := range []queue.ID{txLocal, txLeft, txRight} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newTxRig(t)
@@ -435,7 +435,7 @@ func TestRequeuesInATransactionCountTowardTheDeliveryLimit(t *testing.T) {
 // txDeleted is a queue that is no longer in the definitions.
 const txDeleted queue.ID = 29
 
-func TestACommitToADeletedQueueKeepsItsInput(t *testing.T) {
+func TestCommitToDeletedQueueLeavesDeliveryUnacked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newTxRig(t)
 		r.fill(txInput, "a")

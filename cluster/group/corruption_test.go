@@ -17,7 +17,7 @@ import (
 
 // A flipped bit anywhere in a node's log is detected, at the latest when it is read. No wrong data is returned, and the
 // replica is rebuilt automatically. With some seeds the flips hit only void data, and no rebuild is needed.
-func TestFlippedBitIsRepairedByTheOthers(t *testing.T) {
+func TestFlippedBitIsRepairedFromOtherReplicas(t *testing.T) {
 	rebuilt := 0
 	for seed := range uint64(16) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -58,7 +58,7 @@ func TestFlippedBitIsRepairedByTheOthers(t *testing.T) {
 
 // A node starts even if the end of its log is unreadable. Its replica may have acknowledged the lost entries, so it
 // does not vote until it has resynchronized.
-func TestUnreadableEndOfTheLogIsRepairedByTheOthers(t *testing.T) {
+func TestUnreadableLogTailIsRepairedFromOtherReplicas(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps, l := w.startWithQueue()
@@ -151,7 +151,7 @@ func TestPossiblyLostGroupIsNotBootstrappedAgain(t *testing.T) {
 }
 
 // A read error may be temporary, so a group's only replica is read again instead of being discarded.
-func TestOnlyReplicaIsRetriedAfterAReadError(t *testing.T) {
+func TestSoleReplicaIsRetriedAfterAReadError(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.replicas = three[:1]

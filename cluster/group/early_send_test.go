@@ -70,7 +70,7 @@ func TestLeaderAndFollowersSyncAnEntryConcurrently(t *testing.T) {
 	}
 }
 
-func TestAnEntryThatOnlyFollowersStoredIsNotCommittedByItsLeader(t *testing.T) {
+func TestLeaderDoesNotCommitAnEntryBeforeStoringIt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		disks, a, followers := startWithSlowDisks(t)
 		committed := a.group.raft.CommitIndex()
@@ -94,7 +94,7 @@ func TestAnEntryThatOnlyFollowersStoredIsNotCommittedByItsLeader(t *testing.T) {
 }
 
 // The proposer must learn that the outcome is unknown, and the old leader must get the entry from the new leader.
-func TestAnEntryThatTheLeaderFailedToStoreLeavesReplicasEqual(t *testing.T) {
+func TestFailedLeaderWriteDoesNotMakeReplicasDiverge(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		full := w.rejectOnce(raft.LogCommand)

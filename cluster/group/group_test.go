@@ -329,7 +329,7 @@ func TestReplicasMoveOneStepAtATime(t *testing.T) {
 	})
 }
 
-func TestGroupOfOneLeadsItself(t *testing.T) {
+func TestSingleReplicaElectsItself(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		p := w.start("a@1", "a@1")

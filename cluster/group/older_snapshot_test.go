@@ -30,7 +30,7 @@ func TestFollowerWithoutSpaceKeepsItsLog(t *testing.T) {
 }
 
 // A partitioned leader has uncommitted entries that extend beyond the snapshot that it later receives.
-func TestDeposedLeaderWithALongTailFollows(t *testing.T) {
+func TestDeposedLeaderWithLongUncommittedTailCatchesUp(t *testing.T) {
 	reopens := 0
 	for range 4 {
 		bubble(t, func(t *testing.T) {

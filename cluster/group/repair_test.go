@@ -146,7 +146,7 @@ func TestRepairFromACopyThatWasCompactedDifferently(t *testing.T) {
 	})
 }
 
-func TestAnUnreachableReplicaMayHaveTheLastCopy(t *testing.T) {
+func TestRepairWaitsForAnUnreachableReplica(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		ps, l := repairWorld(t, w, three...)
@@ -164,7 +164,7 @@ func TestAnUnreachableReplicaMayHaveTheLastCopy(t *testing.T) {
 	})
 }
 
-func TestOnlyTheMessagesOfARecordWithoutACopyAreLost(t *testing.T) {
+func TestUnrepairableRecordLosesOnlyItsOwnMessages(t *testing.T) {
 	for _, ids := range [][]string{three[:1], three} {
 		for name, stop := range map[string]func(*process){"running": nil, "stopped": (*process).stop, "crashed": crash} {
 			for _, n := range []uint64{3, 9} {
@@ -250,7 +250,7 @@ func TestReplicaWithAShorterLogIsNotAResyncSource(t *testing.T) {
 	})
 }
 
-func TestAReplicaAmongOlderNodesIsResynchronized(t *testing.T) {
+func TestCorruptReplicaIsResynchronizedIfPeersRunOlderVersion(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.older = three[1:]
@@ -265,7 +265,7 @@ func TestAReplicaAmongOlderNodesIsResynchronized(t *testing.T) {
 	})
 }
 
-func TestForcedRecoveryKeepsWhatAClosedReplicaCanRead(t *testing.T) {
+func TestForcedRecoveryKeepsReadableEntriesOfClosedReplica(t *testing.T) {
 	for i, ids := range [][]string{three[:1], three, three} {
 		bubble(t, func(t *testing.T) {
 			w := newWorld(t)

@@ -62,7 +62,7 @@ func TestReplicaIsDispensableWhileTheOthersAreHealthy(t *testing.T) {
 }
 
 // A group's only replica is never discarded because of latent corruption.
-func TestOnlyReplicaIsNeverDispensable(t *testing.T) {
+func TestSoleReplicaIsNeverDispensable(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newWorld(t).start("a@1", "a@1")
 		awaitLeading(t, []*process{p})

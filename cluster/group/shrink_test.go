@@ -26,7 +26,7 @@ func (c configurationHook) StoreLogs(entries []*raft.Log) error {
 
 // A node is forgotten only after Members no longer lists it as a voter. No matter when both nodes crash, the remaining
 // replica must either continue alone or depend only on a node that is still allowed to return.
-func TestACrashWhileShrinkingToOneReplicaStrandsNothing(t *testing.T) {
+func TestGroupRecoversFromCrashWhileShrinkingToOneReplica(t *testing.T) {
 	for _, step := range []string{"transferred", "removal not stored", "removal stored", "reported"} {
 		for _, both := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, both crash %v", step, both), func(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 // A snapshot transfer resumes only from the same leader. A new leader may have to send bodies that the previous leader
 // skipped as settled.
-func TestAnotherLeaderSendsAllBodies(t *testing.T) {
+func TestSnapshotTransferRestartsAfterLeaderChange(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		p := newWorld(t).start("a@1", "a@1")
 		awaitLeading(t, []*process{p})

@@ -284,7 +284,7 @@ func TestRestartAfterCompactingMessagesLiveInTheSnapshot(t *testing.T) {
 }
 
 // A leader that lacks the body of an unsettled message does not serve. Its replica is rebuilt.
-func TestLeaderWithoutABodyIsRebuilt(t *testing.T) {
+func TestLeaderMissingAMessageBodyIsRebuilt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
 		ps, l := w.startWithQueue()
@@ -309,7 +309,7 @@ func TestLeaderWithoutABodyIsRebuilt(t *testing.T) {
 }
 
 // A restored state is rejected if bodies of unsettled messages are missing.
-func TestStateWithoutItsBodiesIsRefused(t *testing.T) {
+func TestSnapshotWithoutMessageBodiesIsRefused(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := frequentSnapshots(newWorld(t))
 		p := w.start("a@1", "a@1")

@@ -86,7 +86,7 @@ func TestMembershipChangeThatWasNotStoredHasNoEffect(t *testing.T) {
 }
 
 // Without the stored entry, the leader of a two-node group would act as the only voter and commit alone.
-func TestFailedRemovalMakesNoSingleVoter(t *testing.T) {
+func TestFailedVoterRemovalDoesNotLetLeaderCommitAlone(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		w := newWorld(t)
 		full := w.rejectOnce(raft.LogConfiguration)

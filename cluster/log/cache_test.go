@@ -70,7 +70,7 @@ func TestIdleCacheIsEmptied(t *testing.T) {
 }
 
 // A trickle of entries does not fill the cache: two calls to cache.age evict an entry even if new ones keep arriving.
-func TestEntriesAgeOutOfACacheInUse(t *testing.T) {
+func TestOldEntriesAreEvictedFromActiveCache(t *testing.T) {
 	c := newCache(1 << 20)
 	const entries = blockSlots + 10
 	for round := range uint64(4) {

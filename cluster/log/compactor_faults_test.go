@@ -28,7 +28,7 @@ func filled(t *testing.T, disk *memfs.FS, cfg log.Config, last uint64) (*running
 }
 
 // A log on a full disk accepts entries again once the stored messages are settled.
-func TestAFullDiskIsFreed(t *testing.T) {
+func TestCompactionFreesSpaceOnAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		cfg := small

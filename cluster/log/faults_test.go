@@ -51,7 +51,7 @@ func TestHangingDiskStopsTheLog(t *testing.T) {
 	})
 }
 
-func TestSlowDiskIsWaitedFor(t *testing.T) {
+func TestSlowDiskDoesNotStopTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		disk.Slow(2500 * time.Millisecond)
@@ -67,7 +67,7 @@ func TestSlowDiskIsWaitedFor(t *testing.T) {
 	})
 }
 
-func TestHangingDiskDoesNotKeepRunFromEnding(t *testing.T) {
+func TestRunReturnsEvenIfDiskHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		l := start(t, disk, dir, small)
@@ -99,7 +99,7 @@ func TestIdleLogSyncsNothing(t *testing.T) {
 	})
 }
 
-func TestFullDiskRefusesAndRecovers(t *testing.T) {
+func TestFullDiskRejectsAppendsUntilSpaceIsFreed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.New(1)
 		l := start(t, disk, dir, small)
@@ -161,7 +161,7 @@ func TestFullDiskAfterAConflictStopsTheLog(t *testing.T) {
 
 // A follower with a full disk installs a snapshot and cannot store the next entries. Raft does not rely on any deleted entry,
 // so the log keeps running and accepts the new entries once there is space.
-func TestFullDiskAfterASnapshotRefusesAndRecovers(t *testing.T) {
+func TestFullDiskAfterSnapshotRejectsAppendsUntilSpaceIsFreed(t *testing.T) {
 	for _, first := range []uint64{51, 60} {
 		synctest.Test(t, func(t *testing.T) {
 			disk := memfs.New(1)

@@ -3,7 +3,7 @@ package log
 import "testing"
 
 // A pass counts all new segments, and a bounded number of the others in rotation.
-func TestPassesRecountSegmentsInRotation(t *testing.T) {
+func TestCompactorRecountsSegmentsRoundRobin(t *testing.T) {
 	const size = 12
 	var segments []*segment
 	for n := range uint64(size) {

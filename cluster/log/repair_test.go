@@ -17,7 +17,7 @@ import (
 
 var repairing = log.Config{SegmentBytes: small.SegmentBytes, ReadAheadBytes: 16 << 10, RepairRecords: true}
 
-func TestAFlippedBitCostsAtMostOneRecord(t *testing.T) {
+func TestFlippedBitAffectsAtMostOneRecord(t *testing.T) {
 	w, rng := writeGroups(t, 250, 60), rand.New(rand.NewPCG(3, 3))
 	for range 400 {
 		name, disk := w.segments[rng.IntN(len(w.segments))], w.disk.Clone()

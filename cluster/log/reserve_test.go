@@ -11,7 +11,7 @@ import (
 )
 
 // Reserve allocates blocks for the sparse parts of a file and preserves its content.
-func TestReserveGivesAFileItsBlocks(t *testing.T) {
+func TestReserveAllocatesDiskBlocks(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "db")
 	must(t, os.WriteFile(name, []byte("what was there"), 0o600))
 	must(t, os.Truncate(name, 3<<20))

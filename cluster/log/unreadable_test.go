@@ -180,7 +180,7 @@ func TestUnreadableSectorAfterACrashCausesNoSilentLoss(t *testing.T) {
 }
 
 // The unreadable sector may have held all the entries that a group stored after it was dropped.
-func TestUnreadableSectorMayHaveHeldAllOfAGroup(t *testing.T) {
+func TestLossIsDetectedIfUnreadableSectorHidesEntireGroup(t *testing.T) {
 	disk := memfs.New(1)
 	l := start(t, disk, dir, small)
 	store(t, l.Log, 1, entries(1, 1, 5, 1, 100))

@@ -134,7 +134,7 @@ func TestALongPartitionMergesThroughLastKnownPeers(t *testing.T) {
 }
 
 // A node that restarts during a partition knows only its seeds, while the others still remember it.
-func TestARestartInAPartitionMergesThroughSeeds(t *testing.T) {
+func TestNodeRestartedDuringPartitionRejoinsThroughSeeds(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, b, c := trio(t, net)
 		all := b.alive()
@@ -192,7 +192,7 @@ func TestARestartAtTheSameAddressIsSeenAtOnce(t *testing.T) {
 	})
 }
 
-func TestAnotherNodeOfTheSameNameWaitsForTheFirstToDie(t *testing.T) {
+func TestDuplicateNodeNameIsRefusedWhileOriginalIsAlive(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, b, c := trio(t, net)
 		second := start(t, net, "10.0.0.4", "gamma", 'd', nil)
@@ -310,7 +310,7 @@ func TestTwoOfFiveDieAtOnce(t *testing.T) {
 }
 
 // A headless service lists pods only as they become ready, and a seed file may be written late.
-func TestSeedsMayComeLate(t *testing.T) {
+func TestSeedsAddedAfterStartupAreDiscovered(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		var ready atomic.Bool
 		names := dns(map[string][]string{"warren": {"10.0.0.1", "10.0.0.2"}})
@@ -338,7 +338,7 @@ func TestSeedsMayComeLate(t *testing.T) {
 	})
 }
 
-func TestOneWayCutsDoNotSplitTheRest(t *testing.T) {
+func TestMembershipConvergesAfterOneWayPartition(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, b, c := trio(t, net)
 		net.Cut("10.0.0.1", "10.0.0.2") // alpha reaches beta only through gamma

@@ -62,7 +62,7 @@ func TestProcessWithAnOlderEpochLearnsThatItIsSuperseded(t *testing.T) {
 	})
 }
 
-func TestCopyThatStopsUnannouncedLeavesTheOriginalAlive(t *testing.T) {
+func TestOriginalStaysAliveWhenCloneStopsWithoutLeaveNotice(t *testing.T) {
 	bubble(t, func(t *testing.T, net *memnet.Network) {
 		a, _, _ := trio(t, net)
 		time.Sleep(time.Second)

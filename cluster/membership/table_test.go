@@ -111,7 +111,7 @@ func TestWarningsAreThrottledInBoundedMemory(t *testing.T) {
 	})
 }
 
-func TestMemberlistsOwnLinesStayAtDebug(t *testing.T) {
+func TestMemberlistOutputIsLoggedAtDebugLevel(t *testing.T) {
 	log := &testkit.Log{}
 	b := &logBridge{log: newThrottledLog(slog.New(slog.NewTextHandler(log, nil)))}
 	for _, line := range []string{
@@ -137,7 +137,7 @@ func TestMemberlistsOwnLinesStayAtDebug(t *testing.T) {
 }
 
 // Undecodable announcements may come from future versions, or from any other program that has the key.
-func TestUnreadableNodesAreRefused(t *testing.T) {
+func TestNodesWithUndecodableAnnouncementsAreRefused(t *testing.T) {
 	log := &testkit.Log{}
 	d := &delegate{table: newTable(member("alpha", 'a', 1, "")), log: newThrottledLog(slog.New(slog.NewTextHandler(log, nil)))}
 	for _, n := range []*memberlist.Node{

@@ -98,7 +98,7 @@ func TestPinnedLeaderStaysUntilRebalance(t *testing.T) {
 }
 
 // When many groups lack replicas, only a few move at a time, even if moves are slow. A stuck move lets another start.
-func TestFewGroupsMoveAtOnce(t *testing.T) {
+func TestConcurrentReplicaMovesAreLimited(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)
 		var filled atomic.Bool              // if set, the new replicas stop making progress
@@ -149,7 +149,7 @@ func TestFewGroupsMoveAtOnce(t *testing.T) {
 }
 
 // A group has as many replicas as its queues' policies request, up to the number of nodes.
-func TestAGroupFollowsItsQueuesPolicies(t *testing.T) {
+func TestReplicaCountFollowsQueuePolicies(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)
 		c.addAll(nil, "a", "b", "c", "d")

@@ -30,7 +30,7 @@ func forSeeds(t *testing.T, f func(t *testing.T, c *simCluster, rng *rand.Rand))
 
 // Nodes start in any order, links fail and heal, and nodes are killed and restarted. When the faults end, all nodes are
 // in one cluster, and no other cluster has ever existed.
-func TestOneClusterIsFormedWhateverHappens(t *testing.T) {
+func TestExactlyOneClusterFormsUnderRandomFaults(t *testing.T) {
 	forSeeds(t, func(t *testing.T, c *simCluster, rng *rand.Rand) {
 		names := []string{"a", "b", "c", "d", "e"}[:3+rng.IntN(3)] // Bootstrap needs 3 nodes. With at most 5 nodes, any two sets of 3 overlap.
 		for _, name := range names {
@@ -129,7 +129,7 @@ func TestSeededNodesSearchBeforeFormingAlone(t *testing.T) {
 
 // A crash between the writes of the first term and the first entry does not keep a
 // node from forming its cluster.
-func TestFormingSurvivesACrash(t *testing.T) {
+func TestClusterBootstrapSurvivesACrash(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		a := c.add("a", func(cfg *Config) { cfg.Expect = 1 })
 		l, err := openBootstrapState(a.disk, 1, level.Known)

@@ -221,7 +221,7 @@ func TestOldServerOfAWipedNodeIsRemoved(t *testing.T) {
 	})
 }
 
-func TestReplicasOfALostNodeAreMadeElsewhere(t *testing.T) {
+func TestReplicasOfALostNodeAreRebuiltElsewhere(t *testing.T) {
 	for _, after := range []time.Duration{2 * time.Minute, -1} {
 		t.Run(after.String(), func(t *testing.T) {
 			simulate(t, func(t *testing.T, c *simCluster) {
@@ -343,7 +343,7 @@ func TestReportsFromEarlierLeadersAreIgnored(t *testing.T) {
 }
 
 // A node whose removal would make messages unavailable can be forgotten only by force.
-func TestANodeThatIsNeededIsNotForgotten(t *testing.T) {
+func TestForgetRefusesNodeNeededForQuorum(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.simulateMoves(t)
 		c.addAll(func(cfg *Config) { cfg.ForgetAfter = time.Minute }, "a", "b", "c", "d", "e")

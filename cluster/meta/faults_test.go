@@ -244,7 +244,7 @@ func (r *recordingTransport) AppendEntries(_ raft.ServerID, _ raft.ServerAddress
 }
 
 // A commit notice advances the commit index to the entry that it refers to, and no further.
-func TestNoticeNamesOneEntry(t *testing.T) {
+func TestCommitNoticeDoesNotCommitLaterEntries(t *testing.T) {
 	_, inmem := raft.NewInmemTransport("a@1")
 	trans := &recordingTransport{Transport: inmem}
 	n := newNotifier("a@1")

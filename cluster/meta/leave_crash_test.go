@@ -61,7 +61,7 @@ func twoNodes(t *testing.T, c *simCluster) (leaver, survivor *simNode, log *step
 
 // A forgotten node cannot rejoin, so once the leaving node may have been forgotten, the survivor must be able to continue
 // alone. Before that point, restarting the leaving node restores the cluster.
-func TestACrashWhileLeavingStrandsNoNode(t *testing.T) {
+func TestClusterRecoversFromCrashDuringLeave(t *testing.T) {
 	for point, name := range []string{"before demote", "after demote", "before forget", "after forget", "before remove", "after remove"} {
 		for _, both := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, both crash %v", name, both), func(t *testing.T) {

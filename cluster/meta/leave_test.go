@@ -39,7 +39,7 @@ func TestNodesLeaveUntilOneIsLeft(t *testing.T) {
 	})
 }
 
-func TestANodeThatIsNeededStays(t *testing.T) {
+func TestLeaveFailsIfClusterNeedsTheNode(t *testing.T) {
 	t.Run("gossip knows that another is down", func(t *testing.T) { neededStays(t, false) })
 	t.Run("gossip does not know yet", func(t *testing.T) { neededStays(t, true) })
 }

@@ -37,7 +37,7 @@ func (r *replica) raise(to uint64) error {
 	return r.apply(&pb.MetaCommand{Body: &pb.MetaCommand_Raise{Raise: to}})
 }
 
-func TestALevelIsTurnedOnOnceEveryNodeKnowsIt(t *testing.T) {
+func TestLevelIsEnabledOnceEveryNodeSupportsIt(t *testing.T) {
 	check := func(r *replica, got, want error, at uint64) {
 		t.Helper()
 		if !errors.Is(got, want) || r.level != at {
@@ -173,7 +173,7 @@ func TestARollingUpgradeRaisesTheLevel(t *testing.T) {
 
 // A node that was down when the level was raised comes back with an older version. No matter how it learns of the level, it
 // stops and reports the reason.
-func TestOlderVersionReturningAfterTheRaiseStops(t *testing.T) {
+func TestOlderVersionStopsIfLevelWasRaisedWhileItWasDown(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(knows(2), "a", "b")
 		nodes = append(nodes, c.addAll(knows(1), "c")...)

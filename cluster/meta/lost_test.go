@@ -56,7 +56,7 @@ func TestNodeThatLostItsVotesDoesNotVoteUntilResynchronized(t *testing.T) {
 
 // A node that has lost its metadata still holds messages from its original cluster. It must therefore neither join another
 // cluster nor form a new one.
-func TestNodeThatLostItsMetadataFormsAndJoinsNoOtherCluster(t *testing.T) {
+func TestNodeWithLostMetadataDoesNotFormOrJoinAnotherCluster(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		alone := func(cfg *Config) { cfg.Expect = 1 }
 		n := c.add("a", alone)

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestVotesAreSpreadOverZones(t *testing.T) {
+func TestVotersAreSpreadOverZones(t *testing.T) {
 	for _, tt := range []struct {
 		name, zones string // zones lists the zone of each node, in the order of joining
 		want        []string
@@ -38,7 +38,7 @@ func TestVotesAreSpreadOverZones(t *testing.T) {
 
 // All voters are in one zone when nodes from other zones join. Voters are replaced one at a time until the set is stable. The
 // number of voters never drops, and the leader remains a voter.
-func TestVotesMoveToOtherZones(t *testing.T) {
+func TestVotersAreRebalancedToNewZones(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		in := func(zone string) func(*Config) { return func(cfg *Config) { cfg.Self.Zone = zone } }
 		c.addAll(in("a"), "a1", "a2", "a3", "a4", "a5")

@@ -77,7 +77,7 @@ func TestLeaderLoss(t *testing.T) {
 	})
 }
 
-func TestMinorityFailsInTime(t *testing.T) {
+func TestCommandsInMinorityPartitionFailWithinFiveSeconds(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.startThreeVoters(nil)
 		for _, n := range []*simNode{c.leader(), c.follower()} {
@@ -111,7 +111,7 @@ func TestMinorityFailsInTime(t *testing.T) {
 	})
 }
 
-func TestManyDeclaresAtOnceShareEntries(t *testing.T) {
+func TestConcurrentDeclaresShareLogEntries(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		c.startThreeVoters(nil)
 		m := c.follower().running()

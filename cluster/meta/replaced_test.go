@@ -56,7 +56,7 @@ func tenEntries(tb testing.TB) raft.LogStore {
 }
 
 // If the newest snapshot cannot be restored, Raft falls back to an older one and needs the entries after it.
-func TestTheLogIsDroppedForTheSnapshotThatWasRestored(t *testing.T) {
+func TestLogIsKeptIfRaftFallsBackToOlderSnapshot(t *testing.T) {
 	for _, c := range []struct {
 		name           string
 		applied, first uint64

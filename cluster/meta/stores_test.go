@@ -12,7 +12,7 @@ import (
 	pb "github.com/warrenmq/warren/proto"
 )
 
-func TestStoresKeepWhatIsWritten(t *testing.T) {
+func TestStoresPersistWrites(t *testing.T) {
 	dir := t.TempDir()
 	st, closer, err := OpenStores(dir)
 	if err != nil {
@@ -77,7 +77,7 @@ func TestACorruptDatabaseIsNotOpened(t *testing.T) {
 }
 
 // Startup detects a flipped bit in any entry or value that the group still needs.
-func TestStoresFindFlippedBits(t *testing.T) {
+func TestStoresDetectBitFlips(t *testing.T) {
 	dir := t.TempDir()
 	st, closer, err := OpenStores(dir)
 	if err != nil {
@@ -115,7 +115,7 @@ func TestStoresFindFlippedBits(t *testing.T) {
 }
 
 // Stores that replace corrupt ones do not count as existing data until resynchronization has begun.
-func TestReplacementStoresCountOnceResyncBegins(t *testing.T) {
+func TestReplacementStoresCountAsDataOnlyAfterResyncBegins(t *testing.T) {
 	for _, tt := range []struct {
 		stored  *pb.MetaLedger
 		renewed bool
@@ -143,7 +143,7 @@ func TestReplacementStoresCountOnceResyncBegins(t *testing.T) {
 }
 
 // A corrupt snapshot causes no data loss if the log still has all entries since an older snapshot.
-func TestCorruptSnapshotIsALossOnlyIfTheLogCannotReplaceIt(t *testing.T) {
+func TestCorruptSnapshotLosesDataOnlyIfLogCannotRebuildIt(t *testing.T) {
 	dir := t.TempDir()
 	st, closer, err := OpenStores(dir)
 	if err != nil {

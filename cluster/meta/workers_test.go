@@ -50,7 +50,7 @@ func TestWorkersNeedLevel3AndAreInTheSnapshot(t *testing.T) {
 }
 
 // This test never releases an assignment, which simulates hung workers.
-func TestTheNextOwnerWaitsUntilAnIsolatedOneIsFenced(t *testing.T) {
+func TestNewWorkerOwnerWaitsUntilIsolatedOwnerIsFenced(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(knows(level.Third), "a", "b", "c")
 		c.awaitLevel(t, level.Third)
@@ -150,7 +150,7 @@ func TestWorkersLeaveALiveNodeThatDoesNotRenewItsLease(t *testing.T) {
 	})
 }
 
-func TestTheWorkersOfAForgottenNodeMove(t *testing.T) {
+func TestForgettingANodeReassignsItsWorkers(t *testing.T) {
 	simulate(t, func(t *testing.T, c *simCluster) {
 		nodes := c.addAll(knows(level.Third), "a", "b", "c")
 		c.awaitLevel(t, level.Third)

@@ -81,7 +81,7 @@ func asProcess(n uint64) nodeOption {
 	return func(id *Identity, _ *ServerConfig, _ *ConnsConfig, _ *TransportsConfig) { id.Process = n }
 }
 
-func TestNameIsFreeOnceItsNodeIsGone(t *testing.T) {
+func TestNodeNameCanBeReusedAfterNodeIsGone(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()
 		startNode(t, network, "a@1", 1)
@@ -96,7 +96,7 @@ func TestNameIsFreeOnceItsNodeIsGone(t *testing.T) {
 	})
 }
 
-func TestWithoutAClusterOnlyOpenCallsAreServed(t *testing.T) {
+func TestOnlyAllowlistedRPCsAreServedBeforeJoiningACluster(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()
 		open := func(yes bool) nodeOption {

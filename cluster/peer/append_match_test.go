@@ -57,7 +57,7 @@ func (l led) wantApplied(terms ...byte) {
 }
 
 // A follower must commit only entries that it has matched against the leader's log (Raft paper, figure 2).
-func TestEntriesOfAnEarlierLeaderAreNotCommittedByAProbe(t *testing.T) {
+func TestProbeDoesNotCommitUnmatchedEntriesFromEarlierLeader(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := startLed(t)
 		f.take(2, 1, 1, 2, 2, 2, 2) // entries 3 and 4 are never committed
@@ -71,7 +71,7 @@ func TestEntriesOfAnEarlierLeaderAreNotCommittedByAProbe(t *testing.T) {
 }
 
 // A leader that missed responses resumes from an entry that the follower has released after a snapshot.
-func TestEntriesThatWereAppliedNeedNotBeCompared(t *testing.T) {
+func TestLogMatchingSkipsAppliedEntries(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		prev  uint64
@@ -103,7 +103,7 @@ func TestEntriesThatWereAppliedNeedNotBeCompared(t *testing.T) {
 	}
 }
 
-func TestEntriesThatWereNotAppliedAreCompared(t *testing.T) {
+func TestLogMatchingChecksUnappliedEntries(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := startLed(t)
 		f.take(2, 1, 1, 2, 2, 2, 2)

@@ -32,7 +32,7 @@ func blockMainLoop(m *member) (resume func()) {
 	}
 }
 
-func TestDeposedLeaderStoresNothingInItsSuccessorsTerm(t *testing.T) {
+func TestDeposedLeaderDoesNotAppendEntriesInNewTerm(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		members := cluster(t, memconn.New())
 		old := awaitLeader(t, members)
@@ -90,7 +90,7 @@ func TestHeartbeatChangesNothingOutsideTheMainLoop(t *testing.T) {
 	}
 }
 
-func TestBlockedGroupDelaysNoHeartbeats(t *testing.T) {
+func TestBlockedGroupDoesNotDelayHeartbeats(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()
 		a, b := startNode(t, network, "a@1", 1), startNode(t, network, "b@1", 1)
@@ -110,7 +110,7 @@ func TestBlockedGroupDelaysNoHeartbeats(t *testing.T) {
 }
 
 // An acknowledged heartbeat extends the leader's lease even if the follower's Raft has not processed it yet.
-func TestNoVoteWithinTheLeaseOfAnAcknowledgedHeartbeat(t *testing.T) {
+func TestFollowerDoesNotVoteDuringLeaseAfterAckingHeartbeat(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()
 		leader := startNode(t, network, "a@1", 1).transports.Transport(1)

@@ -78,7 +78,7 @@ func travel(t testing.TB, rng *rand.Rand, r *raft.AppendEntriesRequest) *raft.Ap
 	return nil
 }
 
-func TestRequestsSurviveTheWire(t *testing.T) {
+func TestRequestEncodingRoundTrip(t *testing.T) {
 	seed := time.Now().UnixNano()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(uint64(seed), 0))
@@ -93,7 +93,7 @@ func TestRequestsSurviveTheWire(t *testing.T) {
 	}
 }
 
-func TestHandWrittenEncodingIsTheGeneratedOne(t *testing.T) {
+func TestHandWrittenEncodingMatchesGeneratedCode(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 100 {
 		r := randomRequest(rng)
@@ -124,7 +124,7 @@ func TestHandWrittenEncodingIsTheGeneratedOne(t *testing.T) {
 	}
 }
 
-func TestSplitRequestsFollowEachOther(t *testing.T) {
+func TestSplitAppendRequestsAreContiguous(t *testing.T) {
 	r := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 10, PrevLogTerm: 2, LeaderCommitIndex: 9}
 	for i := range 40 {
 		r.Entries = append(r.Entries, &raft.Log{Index: 11 + uint64(i), Term: 3, Data: make([]byte, 1<<20)})

@@ -14,7 +14,7 @@ func watchDeaths(members ...*member) chan string {
 	return dead
 }
 
-func TestRefusedConnectionsDoNotProveDeath(t *testing.T) {
+func TestRefusedConnectionsAloneDoNotMarkPeerDead(t *testing.T) {
 	tests := []struct {
 		name  string
 		rule  rule
@@ -45,7 +45,7 @@ func TestRefusedConnectionsDoNotProveDeath(t *testing.T) {
 	}
 }
 
-func TestNodeThatStillCallsItsPeersIsNotDead(t *testing.T) {
+func TestNodeWithWorkingOutboundConnectionsIsNotReportedDead(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFirewall()
 		m, others := stableCluster(t, f)

@@ -77,7 +77,7 @@ func TestNewerProcessFencesTheConnectedOlderOne(t *testing.T) {
 }
 
 // The original and its copy have the same epoch if the copy was made while the node was stopped.
-func TestCopyWithTheSameEpochDoesNotAnswer(t *testing.T) {
+func TestCallsToClonedNodeWithSameEpochAreRefused(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()
 		a := startNode(t, network, "a@1", 1, func(_ *Identity, _ *ServerConfig, c *ConnsConfig, _ *TransportsConfig) {

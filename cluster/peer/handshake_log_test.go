@@ -22,7 +22,7 @@ type brokenConn struct {
 func (c brokenConn) Read([]byte) (int, error)  { return 0, c.err }
 func (c brokenConn) Write([]byte) (int, error) { return 0, c.err }
 
-func TestPeerThatDiesInTheHandshakeIsNotBlamed(t *testing.T) {
+func TestConnectionLossIsNotReportedAsHandshakeFailure(t *testing.T) {
 	socketError := func(errno syscall.Errno) error {
 		return &net.OpError{Op: "read", Net: "tcp", Err: os.NewSyscallError("read", errno)}
 	}
@@ -40,7 +40,7 @@ func TestPeerThatDiesInTheHandshakeIsNotBlamed(t *testing.T) {
 }
 
 // The error of an expired certificate contains the current time, so it differs with every attempt.
-func TestHandshakeFailuresAreRateLimitedWhateverTheirText(t *testing.T) {
+func TestHandshakeFailureLogsAreRateLimitedRegardlessOfErrorText(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := startNode(t, memconn.New(), "a@1", 1)
 		c, err := n.conns.conn("b@1")

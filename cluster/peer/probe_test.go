@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-func TestConnectionRefusalNeedsASecondWitness(t *testing.T) {
+func TestConnectionRefusalMustBeConfirmedByAnotherNode(t *testing.T) {
 	older := fmt.Errorf("through b: %w", status.Error(codes.Unimplemented, "unknown service"))
 	for _, test := range []struct {
 		name          string

@@ -82,7 +82,7 @@ func TestOlderSnapshotIsNotInstalled(t *testing.T) {
 
 // A follower may finish taking a local snapshot after installing a newer snapshot from the leader. Raft then assumes that the
 // log ends at the older snapshot.
-func TestSnapshotThatWasForgottenIsInstalledAgain(t *testing.T) {
+func TestSnapshotIsReinstalledAfterRaftRevertsToOlderSnapshot(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		members := cluster(t, memconn.New())
 		leader := awaitLeader(t, members)

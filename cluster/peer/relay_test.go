@@ -102,7 +102,7 @@ func TestDirectPathIsUsedAgainOnceItIsStable(t *testing.T) {
 	})
 }
 
-func TestAnotherRelayReplacesOneThatFails(t *testing.T) {
+func TestFailedRelayIsReplaced(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		f := newFirewall()
 		a, others := stableCluster(t, f)

@@ -88,7 +88,7 @@ func TestVanishedLeaderFailsOverWithinThreeSeconds(t *testing.T) {
 	})
 }
 
-func TestReturnedNodeCatchesUpAtOnce(t *testing.T) {
+func TestRejoiningNodeCatchesUpImmediately(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()
 		members := cluster(t, network)
@@ -173,7 +173,7 @@ func TestLeadershipTransferRevokesTheLease(t *testing.T) {
 	})
 }
 
-func TestHeartbeatsOfManyGroupsTravelTogether(t *testing.T) {
+func TestHeartbeatsAreBatchedAcrossGroups(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		network := memconn.New()
 		var nodes []*node

@@ -112,7 +112,7 @@ func limit(c map[string]*node, set func(*node)) {
 	}
 }
 
-func TestLimitsCountInTheWholeCluster(t *testing.T) {
+func TestLimitsAreEnforcedClusterWide(t *testing.T) {
 	c := newCluster(t, "a", "b", "c")
 	ctx := t.Context()
 	admit := func(node, vhost, user string) func() {
@@ -171,7 +171,7 @@ func TestQueriesReachAllNodes(t *testing.T) {
 	}
 }
 
-func TestANodeThatDoesNotAnswerIsLeftOut(t *testing.T) {
+func TestUnresponsiveNodeIsOmittedFromResults(t *testing.T) {
 	c := newCluster(t, "a", "b")
 	c["gone"] = &node{addr: "127.0.0.1:1"}
 	if got := fmt.Sprintf("%s", c["a"].AskAll(t.Context(), []byte("hello"))); got != "[hello to a hello to b]" {

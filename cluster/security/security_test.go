@@ -46,7 +46,7 @@ func TestUnusableSecretsAreRefused(t *testing.T) {
 	}
 }
 
-func TestKeysDoNotPrint(t *testing.T) {
+func TestKeysAreRedactedWhenPrinted(t *testing.T) {
 	if s := newKeys(t, secret).String(); !strings.Contains(s, "redacted") {
 		t.Fatalf("String() = %q", s)
 	}

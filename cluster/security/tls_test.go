@@ -99,7 +99,7 @@ func TestPeerOtherThanTheDialedNodeIsRefused(t *testing.T) {
 	}
 }
 
-func TestAnotherSecretIsRefusedOnBothSides(t *testing.T) {
+func TestMismatchedSecretIsRefusedOnBothSides(t *testing.T) {
 	server, _ := nodeTLS(t, newKeys(t, secret), alpha)
 	_, client := nodeTLS(t, newKeys(t, "another secret, just as long"), beta)
 	if _, _, err := handshake(t, server, client); !errors.Is(err, ErrUntrusted) {
@@ -126,7 +126,7 @@ func TestClientWithoutACertificateOrWithTLS12IsRefused(t *testing.T) {
 	}
 }
 
-func TestWrongClocksDoNotMatter(t *testing.T) {
+func TestTLSHandshakeToleratesClockSkew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // the bubble's clock says 2000-01-01
 		server, client := nodeTLS(t, newKeys(t, secret), alpha)
 		if _, serverErr, clientErr := handshake(t, server, client); serverErr != nil || clientErr != nil {

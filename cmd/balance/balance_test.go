@@ -79,7 +79,7 @@ func connect(t *testing.T, address string) (net.Conn, string) {
 	return c, string(name)
 }
 
-func TestConnectionsAreSpread(t *testing.T) {
+func TestConnectionsAreSpreadAcrossNodes(t *testing.T) {
 	address := balancer(t, echo(t, "a"), echo(t, "b"), echo(t, "c"))
 	got := map[string]int{}
 	for range 9 {

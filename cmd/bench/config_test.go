@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestInvalidConfigsNameTheFlag(t *testing.T) {
+func TestValidationErrorsIncludeFlagName(t *testing.T) {
 	named := func(c *Config, names ...string) { c.Queues, c.QueueNames = 0, names }
 	for want, change := range map[string]func(*Config){
 		"--publishers -1 is out of range":  func(c *Config) { c.Publishers = -1 },

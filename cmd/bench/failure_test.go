@@ -56,7 +56,7 @@ func (f *fixture) deleteQueueAt(d time.Duration) {
 	})
 }
 
-func TestReturnsFailTheRun(t *testing.T) {
+func TestReturnedMessagesFailTheRun(t *testing.T) {
 	simulate(t, func(f *fixture) {
 		f.cfg.Consumers, f.cfg.Rate = 0, 1
 		f.deleteQueueAt(6500 * time.Millisecond)
@@ -93,7 +93,7 @@ func TestLostMessagesFailTheRun(t *testing.T) {
 	})
 }
 
-func TestMissingMessagesOfANamedQueueAreOnlyReported(t *testing.T) {
+func TestMissingMessagesInNamedQueueDoNotFailTheRun(t *testing.T) {
 	simulate(t, func(f *fixture) {
 		f.existingQueue("shared", 0)
 		f.cfg.Queues, f.cfg.QueueNames, f.cfg.Count, f.listener.Publisher = 0, []string{"shared"}, 10, lossy{f}
@@ -147,7 +147,7 @@ func TestARefusedPublishFailsARunWithoutConfirms(t *testing.T) {
 	})
 }
 
-func TestQueuesOfADeadNodeAreDeletedThroughAnother(t *testing.T) {
+func TestDeadNodeQueuesAreDeletedThroughAnotherNode(t *testing.T) {
 	simulate(t, func(f *fixture) {
 		f.cfg.Rate, f.cfg.URLs = 10, []string{"amqp://node1", "amqp://node2"}
 		f.after(time.Second, func() { f.network.Refuse("client", "node1") })
@@ -157,7 +157,7 @@ func TestQueuesOfADeadNodeAreDeletedThroughAnother(t *testing.T) {
 	})
 }
 
-func TestAHungBrokerFailsTheRunAndNamesTheRemainingQueue(t *testing.T) {
+func TestRunAgainstHungBrokerFailsAndReportsLeftoverQueue(t *testing.T) {
 	simulate(t, func(f *fixture) {
 		f.cfg.Publishers, f.cfg.Queues, f.cfg.QueueNames, f.cfg.Duration = 0, 0, []string{"q"}, 0
 		f.after(time.Second, func() { f.network.Cut("node1", "client") })

@@ -22,7 +22,7 @@ func TestBucketsCoverAllDurationsWithoutGaps(t *testing.T) {
 	}
 }
 
-func TestQuantilesAreAtMostOnePercentHigh(t *testing.T) {
+func TestQuantilesOverestimateByAtMostOnePercent(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	var h histogram
 	samples := make([]time.Duration, 10_000)

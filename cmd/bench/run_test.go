@@ -91,7 +91,7 @@ func (f *fixture) stall(at, duration time.Duration) {
 
 // A synchronous publisher has only one message in flight during a stall. The latencies must also include the other 399
 // messages that were scheduled during the stall.
-func TestAStallDelaysEveryMessageThatWasDue(t *testing.T) {
+func TestLatencyIncludesAllMessagesDueDuringAStall(t *testing.T) {
 	simulate(t, func(f *fixture) {
 		f.cfg.Rate, f.cfg.ConfirmWindow = 100, 1
 		f.stall(3005*time.Millisecond, 4*time.Second)
@@ -106,7 +106,7 @@ func TestAStallDelaysEveryMessageThatWasDue(t *testing.T) {
 	})
 }
 
-func TestAnInterruptCountsMessagesThatNeverCompleted(t *testing.T) {
+func TestInterruptedRunCountsUnfinishedMessages(t *testing.T) {
 	simulate(t, func(f *fixture) {
 		f.cfg.Rate, f.cfg.ConfirmWindow, f.cfg.Duration = 100, 10, time.Minute
 		start := time.Now().Add(pollInterval) // when the consumer has subscribed
@@ -147,7 +147,7 @@ func TestAnUnreachableRateIsReported(t *testing.T) {
 	})
 }
 
-func TestWithoutARateLatencyStartsAtTheSend(t *testing.T) {
+func TestLatencyIsMeasuredFromSendWhenRateIsUnlimited(t *testing.T) {
 	simulate(t, func(f *fixture) {
 		f.cfg.ConfirmWindow, f.cfg.Count, f.cfg.Duration = 4, 40, 0
 		f.network.Latency("node1", "client", 20*time.Millisecond)
@@ -169,7 +169,7 @@ func TestAnUnlimitedRunEndsWithAnInterrupt(t *testing.T) {
 	})
 }
 
-func TestSmallMessagesHaveNoEndToEndLatency(t *testing.T) {
+func TestEndToEndLatencyIsNotMeasuredForSmallMessages(t *testing.T) {
 	for _, size := range []int{0, stampBytes - 1} {
 		simulate(t, func(f *fixture) {
 			f.cfg.SizeBytes, f.cfg.Count = size, 5

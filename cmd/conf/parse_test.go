@@ -148,7 +148,7 @@ func TestRabbitMQsKeysAreKnown(t *testing.T) {
 	}
 }
 
-func TestTheNearestKeyIsFound(t *testing.T) {
+func TestClosestKnownKeyIsSuggested(t *testing.T) {
 	for key, want := range map[string]string{
 		"heart_beat":                      "heartbeat",
 		"listener.tcp.default":            "listeners.tcp.$",

@@ -14,7 +14,7 @@ func warned(s *Settings, text string) bool {
 }
 
 // The first release read only a directory's *.json files, so other files there must not prevent startup now.
-func TestOtherFilesBesideDefinitionsDoNotStopANode(t *testing.T) {
+func TestUnrelatedFilesInDefinitionsDirectoryDoNotPreventStartup(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "definitions")
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestAnEmptyScopePrefixIsNotTheDefault(t *testing.T) {
+func TestEmptyScopePrefixDoesNotFallBackToDefault(t *testing.T) {
 	const servers = "auth_oauth2.resource_server_id = a\nauth_oauth2.resource_servers.b.id = b\n"
 	for lines, want := range map[string]map[string]bool{
 		"":                              {"a": false, "b": false},

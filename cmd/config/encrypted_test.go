@@ -59,7 +59,7 @@ func TestDecryptionErrorIsReportedOnceWithItsLine(t *testing.T) {
 	}
 }
 
-func TestAKeyWithoutEffectNeedsNoPassphrase(t *testing.T) {
+func TestIgnoredEncryptedSettingNeedsNoPassphrase(t *testing.T) {
 	if s, err := with("ranch_connection_max = " + encryptedBunnies).load(); err != nil || len(s.Warnings) != 1 {
 		t.Errorf("got %v and the warnings %q, want one warning", err, s.Warnings)
 	}

@@ -379,7 +379,7 @@ func TestNodesThatAreDiscoveredFormOneCluster(t *testing.T) {
 }
 
 // The input is the configuration that RabbitMQ's Kubernetes operator generates.
-func TestPodsOfRabbitMQsOperatorFindEachOther(t *testing.T) {
+func TestPeerDiscoveryWorksWithRabbitMQOperatorConfig(t *testing.T) {
 	lines := []string{"cluster_formation.peer_discovery_backend = rabbit_peer_discovery_k8s", "cluster_formation.k8s.host = kubernetes.default",
 		"cluster_formation.k8s.address_type = hostname", "cluster_partition_handling = pause_minority", "cluster_formation.target_cluster_size_hint = 3"}
 	for _, c := range []struct {
@@ -410,7 +410,7 @@ func TestSigningKeysAreRead(t *testing.T) {
 }
 
 // The input has several resource servers, each with its own provider, in the form that RabbitMQ documents.
-func TestTokensOfSeveralProviders(t *testing.T) {
+func TestOAuth2SettingsWithMultipleProviders(t *testing.T) {
 	m := with("auth_oauth2.resource_server_type = rabbitmq", "auth_oauth2.preferred_username_claims.1 = email", "auth_oauth2.scope_prefix = rabbitmq.",
 		"auth_oauth2.resource_servers.1.id = prod", "auth_oauth2.resource_servers.1.oauth_provider_id = keycloak",
 		"auth_oauth2.resource_servers.dev.scope_prefix = dev-", "auth_oauth2.resource_servers.dev.verify_aud = false", "auth_oauth2.resource_servers.dev.scope_pattern_syntax = regex", "auth_oauth2.resource_servers.dev.scope_aliases.admin = dev-tag:administrator",

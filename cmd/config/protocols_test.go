@@ -17,7 +17,7 @@ import (
 	"github.com/warrenmq/warren/cmd/plugins"
 )
 
-func TestProtocolsAreOffAndHaveTheirOwnDefaults(t *testing.T) {
+func TestProtocolsDefaultToDisabledWithDefaultSettings(t *testing.T) {
 	s, err := machine{}.load()
 	p := s.Node.Protocols
 	if err != nil || len(p.Configured()) > 0 || p.STOMPSettings != stomp.DefaultConfig() || p.MQTTSettings != mqtt.DefaultConfig() {
@@ -94,7 +94,7 @@ func TestEveryProtocolKeyIsReadOrReported(t *testing.T) {
 	}
 }
 
-func TestErrorsInFilesFailTheCheckButNotTheServer(t *testing.T) {
+func TestProtocolErrorsInFilesFailConfigCheckButNotStartup(t *testing.T) {
 	for lines, want := range map[string]string{
 		"mqtt.listeners.tcp.1 = 5672":                                 "rabbitmq.conf:1: mqtt.listeners.tcp.1: address :5672 is also used by",
 		"stomp.listeners.tcp.1 = 99999":                               `"99999" is not a valid address`,
@@ -128,7 +128,7 @@ func TestMisspelledPluginGetsASuggestion(t *testing.T) {
 	}
 }
 
-func TestANodeStartsWithoutTheProtocolsThatAFileMisconfigures(t *testing.T) {
+func TestStartupSkipsProtocolsMisconfiguredInAFile(t *testing.T) {
 	t.Parallel()
 	busy, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

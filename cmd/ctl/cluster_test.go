@@ -31,7 +31,7 @@ func TestClusterStatusDoesNotContradictItself(t *testing.T) {
 	}
 }
 
-func TestClusterStatusNamesWhatIsMissing(t *testing.T) {
+func TestClusterStatusShowsPlaceholdersForMissingLeaderAndReplica(t *testing.T) {
 	var b strings.Builder
 	writeReplication(&b, &control.Status{
 		ID: "1", Nodes: []control.Member{{ID: "1", Name: "here"}, {ID: "2", Name: "there"}},

@@ -69,7 +69,7 @@ func TestEveryCommandRefusesAmbiguousInput(t *testing.T) {
 	}
 }
 
-func TestNoDryRunSendsAChange(t *testing.T) {
+func TestDryRunsSendNoMutatingRequests(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, c := range allCommands() {
 		if c.offline || c.section == healthChecks || c.section == observability || c.name() == "migrate" { // migrate has its own tests
@@ -96,7 +96,7 @@ func readOnlyNode(t *testing.T) http.HandlerFunc {
 }
 
 // The fake node ignores filters, to mimic earlier releases, which ignore an empty routing key filter.
-func TestTheEmptyRoutingKeyIsSelectedOnOlderNodes(t *testing.T) {
+func TestEmptyRoutingKeyFilterWorksWithOlderNodes(t *testing.T) {
 	const path = "/api/warren/queues/%2F/q/messages"
 	f := &fake{answers: map[string]string{
 		"GET /api/queues/%2F/q": `{"messages":2}`,

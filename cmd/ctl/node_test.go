@@ -198,7 +198,7 @@ func publishUnderAlarm(t *testing.T, n realNode, c *amqp.Connection, ch *amqp.Ch
 	}
 }
 
-func TestLimitsOfTheCluster(t *testing.T) {
+func TestClusterWideVHostQueueAndExchangeLimits(t *testing.T) {
 	nodes := startNodesWith(t, node.Config{ClusterLimits: topology.Limits{VHosts: 2, Queues: 2, Exchanges: 15}}, "n1", "n2")
 	nodes[0].do(t, "add_vhost", "v")
 	nodes[0].do(t, "set_permissions", "-p", "v", "guest", ".*", ".*", ".*")

@@ -96,7 +96,7 @@ func TestProgressIsShownOnATerminal(t *testing.T) {
 }
 
 // A redrawn view must neither wrap nor scroll, or the next view would appear below it.
-func TestAViewFitsItsTerminal(t *testing.T) {
+func TestRedrawnViewIsClippedToTerminalSize(t *testing.T) {
 	side, written := terminal(t)
 	must(t, unix.IoctlSetWinsize(int(side.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 30, Col: 60}))
 	columns, lines := screen(side)

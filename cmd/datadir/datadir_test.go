@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestDataWithoutAnIdentityIsRefused(t *testing.T) {
+func TestDataDirectoryWithoutIdentityFileIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.MkdirAll(filepath.Join(dir, "log", "1"), 0o700))
 	if _, err := Open(dir, "n"); err == nil || !strings.Contains(err.Error(), "no node.json") {

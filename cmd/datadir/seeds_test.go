@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestSeedsFollowTheCluster(t *testing.T) {
+func TestSavedSeedsTrackClusterMembership(t *testing.T) {
 	old, moved, named := Seed{"10.0.0.1:7946", "a"}, Seed{"10.0.0.2:7946", "a"}, Seed{"a:7946", "a"}
 	for _, tt := range []struct {
 		name       string

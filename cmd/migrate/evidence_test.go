@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-func TestAQueueIsCompleteOnlyOnPositiveEvidence(t *testing.T) {
+func TestQueueIsCompleteOnlyIfCountsProveIt(t *testing.T) {
 	const empty = `{"messages":0}`
 	const released = `{"Before":0,"Moved":5,"Duplicates":0,"NextOffset":0,"Requeues":0,"Unchecked":true,"Interrupted":false,"Consumed":false,"Exchange":false,"Pass":null}`
 	resume := func(j *job) { check(t, json.Unmarshal([]byte(released), &j.record)) }

@@ -12,7 +12,7 @@ import (
 )
 
 // The first virtual host is created during cluster formation, so the cluster must already be at level 2 by then.
-func TestFirstDefinitionsMayNeedLevel2(t *testing.T) {
+func TestInitialDefinitionsCanUseLevel2Features(t *testing.T) {
 	counting := policy.Policy{Name: "p", Pattern: "(?x) ^ q", Definition: map[string]any{"delivery-count-semantics": "4.2"}}
 	n := live.Start(t, node.Config{
 		First:     node.First{QueueType: "stream"},

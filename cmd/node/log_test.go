@@ -15,7 +15,7 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-func TestD26TheLogIsPublished(t *testing.T) {
+func TestD26LogLinesArePublishedToLogExchange(t *testing.T) {
 	log, err := logs.Open(logs.Config{Publish: true, InExchange: logs.Output{Level: slog.LevelInfo, JSON: true}})
 	if err != nil {
 		t.Fatal(err)

@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/test/live"
 )
 
-func TestASingleNodeReportsAStallAndWaits(t *testing.T) {
+func TestSingleNodeReportsDiskStallAndKeepsRunning(t *testing.T) {
 	check := func(err error) {
 		t.Helper()
 		if err != nil {

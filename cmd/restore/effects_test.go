@@ -85,7 +85,7 @@ func TestDefinitionsThatAffectExistingQueuesAreConflicts(t *testing.T) {
 	}
 }
 
-func TestLossesAreFoundBeforeTheRestore(t *testing.T) {
+func TestPotentialMessageLossIsDetectedBeforeRestore(t *testing.T) {
 	const route = `,"exchanges":[{"name":"dlx"}],"bindings":[{"source":"dlx","destination":"other"}]`
 	retry := func(arguments string) string {
 		return `"queues":[{"name":"other"},{"name":"q","arguments":{"x-dead-letter-exchange":"dlx"` + arguments + `}}]` + route
@@ -116,7 +116,7 @@ func TestLossesAreFoundBeforeTheRestore(t *testing.T) {
 	}
 }
 
-func TestAnInexactBackupKeepsTheTypesOfExistingBindings(t *testing.T) {
+func TestUntypedBackupKeepsArgumentTypesOfExistingBindings(t *testing.T) {
 	const binding = onlyQ + `,"bindings":[{"source":"x","destination":"q","arguments":{"v":2}`
 	if p := planFor(t, binding+`}]`, binding+`,"typed_arguments":{"v":"double:2"}}]`, Options{}); len(p.bindings) != 1 || !p.bindings[0].isTypedBinding() || len(p.warnings) > 0 {
 		t.Errorf("with the binding: %+v", p)

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/restore"
 )
 
-func TestTargetsAreLoadedBeforeTheirSources(t *testing.T) {
+func TestTargetQueuesAreLoadedBeforeQueuesThatForwardToThem(t *testing.T) {
 	sendsTo := func(name, target, more string) string {
 		return fmt.Sprintf(`{"vhost": "v", "name": %q, "arguments": {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": %q%s}},`, name, target, more)
 	}

@@ -29,7 +29,7 @@ error: F/2.conf:2: frame_max: invalid limit: "x" must be a size such as 50MB
 	}
 }
 
-func TestTheFirstVHostFitsInALimitOfOne(t *testing.T) {
+func TestVHostLimitOfOneAllowsTheInitialVHost(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	_, ctx, _ := serve(t, "--config", "none", "--data", data, "--listen", "127.0.0.1:0", "--vhost-max", "1", "--default-vhost", "orders")
 	if _, err := control.NewClient(data).Read(ctx, control.Path("permissions", "orders", "guest")); err != nil {

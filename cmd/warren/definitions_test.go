@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-func TestANodeStartsWithTheDefinitionsThatCanBeImported(t *testing.T) {
+func TestStartupSkipsDefinitionsThatFailToImport(t *testing.T) {
 	dir, data := t.TempDir(), t.TempDir()
 	const file = "\ufeff" + `{"exchanges":[{"vhost":"/","name":"latest","type":"x-lvc"}],"queues":[{"vhost":"/","name":"q"}],
 		"permissions":[{"user":"absent","vhost":"/","configure":"","write":"","read":""}]}`

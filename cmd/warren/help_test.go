@@ -46,7 +46,7 @@ func TestServerHelpIsShortAndAccurate(t *testing.T) {
 	}
 }
 
-func TestEveryFlagIsInExactlyOneTopic(t *testing.T) {
+func TestEveryFlagIsInExactlyOneHelpTopic(t *testing.T) {
 	lists := helpText(t, "help") + helpText(t, "server", "--help")
 	topics := make(map[string][]string)
 	for _, topic := range config.Topics() {
@@ -71,7 +71,7 @@ func TestEveryFlagIsInExactlyOneTopic(t *testing.T) {
 	})
 }
 
-func TestHelpForAWarrenctlCommandIsPassedOn(t *testing.T) {
+func TestHelpForWarrenctlCommandsIsDelegatedToWarrenctl(t *testing.T) {
 	if _, args, ok := asTool([]string{"warren", "help", "drain"}); !ok || strings.Join(args, " ") != "help drain" {
 		t.Errorf("passed on: %v, with arguments %q", ok, args)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/cmd/control"
 )
 
-func TestPathsAreNotPatternsOrURLs(t *testing.T) {
+func TestSpecialCharactersInPathsAreTreatedLiterally(t *testing.T) {
 	for name, dir := range map[string]string{
 		"special characters":    `a[1, *?#%s%zz \ é世界`,
 		"valid pattern":         "broker[1]",

@@ -47,7 +47,7 @@ func readFile(t *testing.T, path ...string) string {
 	return string(text)
 }
 
-func TestPublishFillsTheRealPageFromSavedResults(t *testing.T) {
+func TestPublishUpdatesBenchmarkPageFromSavedResults(t *testing.T) {
 	docs := t.TempDir()
 	check(t, os.Mkdir(filepath.Join(docs, "images"), 0o755))
 	check(t, os.WriteFile(filepath.Join(docs, "benchmarks.md"), []byte(readFile(t, "../../docs/start/benchmarks.md")), 0o644))
@@ -176,7 +176,7 @@ func TestPublishFeaturesComparesEachSampleWithItsBaseline(t *testing.T) {
 	}
 }
 
-func TestAMissingMarkerIsAnError(t *testing.T) {
+func TestPublishFailsIfPageMarkerIsMissing(t *testing.T) {
 	if _, err := fillSections("<!-- begin generated: table -->", map[string]string{"table": ""}); err == nil {
 		t.Error("no error")
 	}

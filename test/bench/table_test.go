@@ -85,7 +85,7 @@ func TestEveryWorkloadHasARowAndEveryRowAWorkload(t *testing.T) {
 	}
 }
 
-func TestOrderRotates(t *testing.T) {
+func TestBrokerOrderRotatesBetweenRounds(t *testing.T) {
 	for round, want := range []string{"abcde", "cdeab", "eabcd"} {
 		got := ""
 		for _, b := range order(brokers("a", "b", "c", "d", "e"), round, 3) {

@@ -96,7 +96,7 @@ func TestPlanDependsOnlyOnTheSeed(t *testing.T) {
 	}
 }
 
-func TestOneDeckHasEveryFault(t *testing.T) {
+func TestFirstCycleOfPlanIncludesEveryFaultKind(t *testing.T) {
 	deck := firstDeck(7)
 	for _, name := range FaultNames() {
 		if !slices.ContainsFunc(deck, func(p plannedFault) bool { return p.kind.name == name }) {
@@ -105,7 +105,7 @@ func TestOneDeckHasEveryFault(t *testing.T) {
 	}
 }
 
-func TestAPlanDestroysNoSecondReplicaWhileALogMayBeCorrupt(t *testing.T) {
+func TestPlanSparesOtherReplicasWhileOneLogMayBeCorrupt(t *testing.T) {
 	corrupt, count := 0, 0
 	for p := range plan(7, 3, faultKinds()) {
 		if count++; count > 1000 {

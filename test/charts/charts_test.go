@@ -299,7 +299,7 @@ func TestNodesRunAsTheConfiguredUser(t *testing.T) {
 	}
 }
 
-func TestNoTwoClustersCanForm(t *testing.T) {
+func TestChartRejectsReplicaCountsThatCouldFormTwoClusters(t *testing.T) {
 	for values, right := range map[string]bool{
 		"replicas: 1": true, "replicas: 3": true, "replicas: 5": true, "replicas: 6": false, "{replicas: 7, cluster: {expect: 4}}": true,
 	} {

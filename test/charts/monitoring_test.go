@@ -77,7 +77,7 @@ func TestChartIncludesAlertsAndDashboard(t *testing.T) {
 }
 
 // Prometheus scrapes every Service that a ServiceMonitor selects, so a node behind two Services would count twice.
-func TestPrometheusFindsTheNodesOnce(t *testing.T) {
+func TestPrometheusScrapesEachNodeOnce(t *testing.T) {
 	var monitor struct {
 		Spec struct {
 			Selector  struct{ MatchLabels map[string]string }

@@ -7,7 +7,7 @@ import (
 	"helm.sh/helm/v3/pkg/engine"
 )
 
-func TestNotesStartWithTheImage(t *testing.T) {
+func TestChartNotesStartWithImageInstructions(t *testing.T) {
 	for values, want := range map[string]string{
 		"": "First, build the image",
 		"image: {repository: registry.example.org/warren, tag: v1}": "The pods run registry.example.org/warren:v1.",

@@ -77,7 +77,7 @@ func TestPausedNodeStopsOnRequest(t *testing.T) {
 	}
 }
 
-func TestLongLinesAreCut(t *testing.T) {
+func TestLongLogLinesAreSplit(t *testing.T) {
 	n := testNode(t, "head -c 200000 /dev/zero | tr '\\0' x; echo; echo up")
 	must(t, n.Start())
 	must(t, n.AwaitReady(within(t, time.Minute)))
@@ -104,7 +104,7 @@ func TestUsageOfABusyProcessGrows(t *testing.T) {
 	}
 }
 
-func TestOldLinesAreDroppedNotRenumbered(t *testing.T) {
+func TestDroppingOldLogLinesKeepsLineNumbers(t *testing.T) {
 	l, err := newLines(filepath.Join(t.TempDir(), "log"))
 	must(t, err)
 	defer l.close()

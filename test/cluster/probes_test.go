@@ -7,7 +7,7 @@ import (
 )
 
 // A node in maintenance mode is not ready, but stays live so that it is not restarted.
-func TestProbesFollowTheNode(t *testing.T) {
+func TestProbesReflectNodeState(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	w := RunForTest(ctx, t, Options{Size: 1})

@@ -27,7 +27,7 @@ type upgrade struct {
 
 // An upgrade is reversible until all nodes run the new version. The level then rises automatically, and the old version
 // is rejected with a clear error.
-func TestARollingUpgradeRaisesTheLevelAndIsFinal(t *testing.T) {
+func TestRollingUpgradeRaisesClusterLevelIrreversibly(t *testing.T) {
 	next, err := NextBinary() // before the timeout starts: the build is slow on a busy machine
 	if err != nil {
 		t.Fatal(err)

@@ -26,7 +26,7 @@ func (p *project) monitors(ctx context.Context, t *testing.T) {
 }
 
 // The monitoring profile uses third-party images, so this test checks only mount paths and service names.
-func TestMonitoringFindsItsFilesAndTheNodes(t *testing.T) {
+func TestMonitoringProfileHasValidMountsAndServiceNames(t *testing.T) {
 	root, err := cluster.Root()
 	if err != nil {
 		t.Fatal(err)

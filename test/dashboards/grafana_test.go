@@ -16,7 +16,7 @@ import (
 
 // The test decodes the dashboards strictly with Grafana's published types. Grafana itself ignores unknown fields and
 // silently renders the panel differently.
-func TestGrafanaKnowsEveryField(t *testing.T) {
+func TestDashboardsUseOnlyValidGrafanaFields(t *testing.T) {
 	known := cog.NewRuntime()
 	known.RegisterPanelcfgVariant(heatmap.VariantConfig())
 	known.RegisterPanelcfgVariant(stat.VariantConfig())

@@ -53,7 +53,7 @@ func TestEveryCodeBlockIsTested(t *testing.T) {
 	}
 }
 
-func TestNamedMakeTargetsAndVariablesExist(t *testing.T) {
+func TestDocumentedMakeTargetsAndVariablesExist(t *testing.T) {
 	makefile := read(t, root+"/Makefile")
 	for _, file := range documents(t) {
 		for _, m := range made.FindAllStringSubmatch(read(t, file), -1) {

@@ -59,7 +59,7 @@ func TestIndexListsEveryPage(t *testing.T) {
 	}
 }
 
-func TestNamedCommandsExistAfterMakeBuild(t *testing.T) {
+func TestDocumentedCommandsExistAfterMakeBuild(t *testing.T) {
 	bin := programs(t, t.TempDir())
 	named := map[[2]string]string{} // maps each program and command to a page that mentions it
 	for _, file := range documents(t) {

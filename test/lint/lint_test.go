@@ -34,7 +34,7 @@ func lint(t *testing.T, files map[string]string) (string, error) {
 	return string(out), err
 }
 
-func TestBadNewFilesFail(t *testing.T) {
+func TestLintFailsOnNewFilesWithErrors(t *testing.T) {
 	tests := []struct{ name, file, text, want string }{
 		{"eslint", "test/new.mjs", "missing();\n", "no-undef"},
 		{"tsc", ui + "new.js", "export const twice = (n) => 2 * n;\n", "TS7006"},

@@ -12,7 +12,7 @@ import (
 )
 
 // RabbitMQ reports a quorum queue or stream without a leader as empty.
-func TestMigrateDoesNotTakeALeaderlessQueueForEmpty(t *testing.T) {
+func TestMigrateDoesNotTreatLeaderlessQueueAsEmpty(t *testing.T) {
 	rabbit := RabbitMQWith(t, cluster.RabbitMQOptions{Size: 3, Discover: true})
 	m := &migration{t, rabbit, Warren(t, cluster.Options{Size: 1}), "/", filepath.Join(t.TempDir(), "state")}
 	conn, err := amqp.Dial(rabbit.URIs(m.vhost)[2])

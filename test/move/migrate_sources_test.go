@@ -13,7 +13,7 @@ import (
 	"github.com/warrenmq/warren/test/cluster"
 )
 
-func TestMigrateNeedsEvidenceFromEverySource(t *testing.T) {
+func TestMigrateHandlesUncountedMessagesOnEveryRabbitMQSetup(t *testing.T) {
 	const noStatistics = "management_agent.disable_metrics_collector = true\n"
 	for _, c := range []struct {
 		name    string

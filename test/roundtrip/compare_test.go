@@ -31,7 +31,7 @@ func TestCompareReportsEachDifference(t *testing.T) {
 	}
 }
 
-func TestASeedDeterminesItsState(t *testing.T) {
+func TestSameSeedGeneratesSameState(t *testing.T) {
 	if !reflect.DeepEqual(Draw(1, AllFeatures), Draw(1, AllFeatures)) || reflect.DeepEqual(Draw(1, AllFeatures), Draw(2, AllFeatures)) {
 		t.Error("states must be equal exactly if their seeds are")
 	}

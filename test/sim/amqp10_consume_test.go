@@ -31,7 +31,7 @@ func queueSource10(name string) *wire10.Source {
 	return &wire10.Source{Address: wire10.Some("/queues/" + name)}
 }
 
-func TestAMQP10DrainOutlivesTheLeader(t *testing.T) {
+func TestAMQP10DrainSurvivesLeaderFailover(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 1)
 		p := c.Publisher("p", c.Machines[2])

@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-func TestAMQP10PublishesOutliveTheLeader(t *testing.T) {
+func TestAMQP10PublishesSurviveLeaderFailover(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 1)
 		nc, err := c.network.Dialer("sender")(t.Context(), c.Machines[0].host+amqpPort)
@@ -55,7 +55,7 @@ func sender10(t *testing.T, c *Cluster, machine int, body string) *amqp10test.Cl
 	return p
 }
 
-func TestAMQP10ClientsLeaveADrainedNodeAndADeletedQueue(t *testing.T) {
+func TestAMQP10ClientsAreNotifiedOfNodeDrainAndQueueDeletion(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 1)
 		drained, other := sender10(t, c, 1, "1"), sender10(t, c, 0, "2")

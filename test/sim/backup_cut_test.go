@@ -225,7 +225,7 @@ func TestABackupWaitsForTheDeadLettersOfADeletedQueue(t *testing.T) {
 	})
 }
 
-func TestPublishersContinueWhenABackupsNodeIsCutOff(t *testing.T) {
+func TestPublishersContinueWhenNodeRunningBackupIsPartitioned(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 0)
 		s := c.Publisher("client", c.Machines[0])

@@ -90,7 +90,7 @@ func spareWithoutReplicas(c *Cluster) *Machine {
 	return m
 }
 
-func TestABackupHoldsEveryKindOfMessageAndChangesNothing(t *testing.T) {
+func TestBackupIncludesEveryMessageKindWithoutSideEffects(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		transferQueues(c, "1", "2", "3")
 		s := c.Connect("client", c.Machines[1])

@@ -137,7 +137,7 @@ func TestOnlyFirstArrivalsAreDeduplicated(t *testing.T) {
 	})
 }
 
-func TestADeduplicatingExchangeAffectsOnlyItsOwnPaths(t *testing.T) {
+func TestDeduplicatingExchangeAffectsOnlyMessagesRoutedThroughIt(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		m := c.Machines[1]
 		c.Connect("declarer", c.Machines[0]).Must(

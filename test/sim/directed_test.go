@@ -162,7 +162,7 @@ func TestATransientQueueWithReplicas(t *testing.T) {
 }
 
 // The dead consumer's unacknowledged messages go to another consumer, in order and flagged as redelivered.
-func TestConsumersNodeDies(t *testing.T) {
+func TestUnackedMessagesAreRedeliveredWhenConsumerNodeDies(t *testing.T) {
 	for _, powerLoss := range []bool{false, true} {
 		t.Run(fmt.Sprintf("power cut %v", powerLoss), func(t *testing.T) {
 			directed(t, func(t *testing.T, c *Cluster) {
@@ -188,7 +188,7 @@ func TestConsumersNodeDies(t *testing.T) {
 }
 
 // The consumer's node is also the leader, so no surviving node knows which messages were delivered.
-func TestNewLeaderFlagsTheDeliveriesOfItsPredecessor(t *testing.T) {
+func TestNewLeaderMarksEarlierDeliveriesAsRedelivered(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 1)
 		first := c.Publisher("first", c.Machines[1])
@@ -208,7 +208,7 @@ func TestNewLeaderFlagsTheDeliveriesOfItsPredecessor(t *testing.T) {
 }
 
 // Messages that a connected consumer holds are not redelivered, and the new leader accepts their acknowledgements.
-func TestLeadershipMovesUnderUnacknowledgedMessages(t *testing.T) {
+func TestLeaderChangeDoesNotRedeliverUnackedMessages(t *testing.T) {
 	for _, how := range []string{"kill", "powercut", "isolate", "stop"} {
 		t.Run(how, func(t *testing.T) {
 			directed(t, func(t *testing.T, c *Cluster) {
@@ -275,7 +275,7 @@ func TestLeadershipMovesUnderUnacknowledgedMessages(t *testing.T) {
 
 // All nodes fail at once under load. In any start order, they must become ready quickly and keep every confirmed
 // message.
-func TestAllStopAndStartInAnyOrder(t *testing.T) {
+func TestClusterRecoversFromFullOutageInAnyStartOrder(t *testing.T) {
 	for _, order := range [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
 		for _, powerLoss := range []bool{false, true} {
 			t.Run(fmt.Sprint(order, powerLoss), func(t *testing.T) {
@@ -384,7 +384,7 @@ func TestMinority(t *testing.T) {
 }
 
 // A message that was nacked for lack of a majority must not be delivered later.
-func TestWithoutAMajorityPublishesFailInTime(t *testing.T) {
+func TestPublishesTimeOutWithoutAMajority(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 0)
 		for _, m := range c.Machines[1:] {

@@ -90,7 +90,7 @@ func TestLeadershipMovesOffAStalledDisk(t *testing.T) {
 }
 
 // Raft queues up to 64 proposals. Any further proposal blocks the session that submits it.
-func TestSessionsBlockedBehindAStalledLeaderMoveOn(t *testing.T) {
+func TestSessionsBlockedOnStalledLeaderFailOver(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 0)
 		publishers := publishersOnAllNodes(c)
@@ -161,7 +161,7 @@ func TestASlowDiskCausesNoElections(t *testing.T) {
 }
 
 // The stalled leader cannot be replaced, so at shutdown it is still the leader and its Raft instance is blocked.
-func TestANodeStopsWhileItsDiskIsStalled(t *testing.T) {
+func TestNodeCanShutDownWhileDiskIsStalled(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "q", 0)
 		p := publishersOnAllNodes(c)[0]

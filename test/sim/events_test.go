@@ -37,7 +37,7 @@ func (s *Script) observed(m *Machine, headers ...string) string {
 	return strings.Join(list, ", ")
 }
 
-func TestEachEventComesFromOneNodeOnce(t *testing.T) {
+func TestEachEventIsPublishedOnceClusterWide(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		observer, app := c.Connect("observer", c.Machines[0]), c.Connect("app", c.Machines[1])
 		observer.Must(&wire.QueueDeclare{Queue: "observer", Durable: true})

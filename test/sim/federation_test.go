@@ -181,7 +181,7 @@ func TestMessagesCrossEachFederatedClusterOnceWithinTheHopLimit(t *testing.T) {
 	}
 }
 
-func TestAnExchangeLinkTellsItsOwnClusterFromOneWithTheSameName(t *testing.T) {
+func TestExchangeLinkDistinguishesClustersWithTheSameName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		world := NewCluster(t, *seed, 0)
 		defer world.finish(t)

@@ -18,7 +18,7 @@ func dialJMS(t *testing.T, c *Cluster, machine int) *amqp10test.Client {
 	return amqp10test.New(t, nc)
 }
 
-func TestJMSClientOutlivesANode(t *testing.T) {
+func TestJMSClientSurvivesNodeFailure(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		succeeds := func(condition wire10.Symbol) {
 			t.Helper()

@@ -41,7 +41,7 @@ func TestTheLedgerSurvivesFailover(t *testing.T) {
 	})
 }
 
-func TestTheLedgerSaysWhereDeadLettersEnded(t *testing.T) {
+func TestLedgerRecordsDeadLetterOutcomes(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		m := c.Machines[1]
 		p := c.Connect("publisher", c.Machines[0])

@@ -32,7 +32,7 @@ func awaitLinks(t *testing.T, through *Machine, within time.Duration, want map[s
 	}
 }
 
-func TestShovelsMoveWithFailuresAndMaintenance(t *testing.T) {
+func TestShovelsRelocateOnNodeFailureAndMaintenance(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		first, second, third := c.Machines[0], c.Machines[1], c.Machines[2]
 		running := func(m *Machine) string { return m.Name + " running" }

@@ -124,7 +124,7 @@ func TestADelayedMessageCanBeBrowsedAndReleasedEarly(t *testing.T) {
 
 // A delayed message arrives once and on time, although its leader and then all nodes fail. An exchange's recent history
 // also survives, for later bindings.
-func TestADelayedMessageOutlivesItsNodes(t *testing.T) {
+func TestDelayedMessageSurvivesFailoverAndClusterRestart(t *testing.T) {
 	for name, end := range map[string]func(*Machine){"kill": (*Machine).Kill, "power cut": (*Machine).Crash} {
 		t.Run(name, func(t *testing.T) {
 			directed(t, func(t *testing.T, c *Cluster) {

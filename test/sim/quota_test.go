@@ -45,7 +45,7 @@ func (s *Script) quotaUsage(m *Machine, path, name string) int {
 	return limits[0].Usage[name]
 }
 
-func TestARateQuotaHoldsForTheCluster(t *testing.T) {
+func TestRateQuotaIsEnforcedClusterWide(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		setup := c.Connect("setup", c.Machines[0])
 		setup.Must(&wire.QueueDeclare{Queue: "q", Durable: true})
@@ -180,7 +180,7 @@ func TestQuotasDelayMQTTPublishers(t *testing.T) {
 }
 
 // After a partition heals, nodes confirm messages for several seconds before gossip rediscovers those nodes.
-func TestAQuotaHoldsWhileOnlyGossipIsDown(t *testing.T) {
+func TestQuotaIsEnforcedDuringGossipOutage(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		c.Connect("setup", c.Machines[0]).Must(&wire.QueueDeclare{Queue: "q", Durable: true})
 		c.change(c.Machines[0], "PUT", "/api/vhost-limits/%2F/max-publish-rate", `{"value":10}`)

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/cmd/restore"
 )
 
-func TestRestoreGivesBackExactDefinitions(t *testing.T) {
+func TestRestoreReproducesDefinitionsExactly(t *testing.T) {
 	onOneNode(t, func(t *testing.T, c *Cluster, node restoreNode, s *Script) {
 		typed := wire.Table{"a": 2.0, "b": wire.Decimal{Scale: 1, Value: 15}, "c": time.Unix(9, 0), "d\xff": []byte{0xfe}, "e": int8(1)}
 		s.Must(&wire.QueueDeclare{Queue: "q", Durable: true, Arguments: typed},
@@ -44,7 +44,7 @@ func TestRestoreGivesBackExactDefinitions(t *testing.T) {
 	})
 }
 
-func TestRestoreKeepsTheKeysOfAHashExchange(t *testing.T) {
+func TestRestorePreservesConsistentHashRouting(t *testing.T) {
 	onOneNode(t, func(t *testing.T, c *Cluster, node restoreNode, s *Script) {
 		queues := strings.Fields("e a d f b c")
 		bind := func(q string) {
@@ -90,7 +90,7 @@ func TestRestoreKeepsTheKeysOfAHashExchange(t *testing.T) {
 	})
 }
 
-func TestRestoreLosesNoMessageToAPolicy(t *testing.T) {
+func TestPoliciesDoNotDropMessagesDuringRestore(t *testing.T) {
 	onOneNode(t, func(t *testing.T, c *Cluster, node restoreNode, s *Script) {
 		limit := func(n int) {
 			node.must(t, "PUT", "/api/policies/%2F/p", fmt.Sprintf(`{"pattern":".","definition":{"max-length":%d}}`, n))

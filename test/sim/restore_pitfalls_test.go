@@ -36,7 +36,7 @@ func TestRestoreRecreatesAServerNamedQueue(t *testing.T) {
 	})
 }
 
-func TestRestoreRefusesBeforeItDeletesAnything(t *testing.T) {
+func TestRejectedRestoreDeletesNothing(t *testing.T) {
 	onOneNode(t, func(t *testing.T, c *Cluster, node restoreNode, s *Script) {
 		refuses := func(file []byte, opts restore.Options, want string) {
 			t.Helper()

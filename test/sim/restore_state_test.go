@@ -44,7 +44,7 @@ func acrossRestores(t *testing.T, before func(*testing.T, *Cluster), after func(
 	})
 }
 
-func TestARestoreContinuesQoS2ExchangesInBothDirections(t *testing.T) {
+func TestRestoreResumesInboundAndOutboundQoS2Flows(t *testing.T) {
 	acrossRestores(t, func(t *testing.T, c *Cluster) {
 		sub, pub := connectMQTT(t, c, 0, mc.Persistent("sub"), "CONNACK"), connectMQTT(t, c, 0, mc.Persistent("pub"), "CONNACK")
 		defer sub.Close()
@@ -76,7 +76,7 @@ func TestARestoreContinuesQoS2ExchangesInBothDirections(t *testing.T) {
 	})
 }
 
-func TestAUsedSessionQueueKeepsItsOwnPacketIDs(t *testing.T) {
+func TestRestoreIntoUsedMQTTSessionAssignsNewPacketIDs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inCluster(t, 1, func(c *Cluster) {
 			sub, pub := connectMQTT(t, c, 0, mc.Persistent("sub"), "CONNACK"), connectMQTT(t, c, 0, mc.Clean(""), "CONNACK")

@@ -41,7 +41,7 @@ func expectDelivered(k *Script, what, want string) {
 }
 
 // The long gap between the selected messages makes the first leader report the positions of its readers.
-func TestFilteredStreamConsumersOutliveTheLeader(t *testing.T) {
+func TestFilteredStreamConsumersSurviveLeaderFailover(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		c.Connect("setup", c.Machines[1]).Must(&wire.QueueDeclare{Queue: "s", Durable: true, Arguments: wire.Table{"x-queue-type": "stream"}})
 		const selector = "n <= 4 OR n > 1997"
@@ -65,7 +65,7 @@ func TestFilteredStreamConsumersOutliveTheLeader(t *testing.T) {
 	})
 }
 
-func TestBrowsersOutliveTheLeaderAndConsumeNothing(t *testing.T) {
+func TestQueueBrowsersSurviveLeaderFailoverAndConsumeNothing(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		c.Connect("setup", c.Machines[1]).Must(&wire.QueueDeclare{Queue: "q", Durable: true, AutoDelete: true})
 		p := c.Publisher("p", c.Machines[0])

@@ -31,7 +31,7 @@ func (c shovelScript) whilePaused(do func()) {
 	c.awaitState("running", "")
 }
 
-func TestAShovelKeepsItsOffsetInAStream(t *testing.T) {
+func TestShovelRemembersItsSourceStreamOffset(t *testing.T) {
 	for name, source := range map[string]string{"amqp091": `"src-queue":"src"`, "amqp10": `"src-protocol":"amqp10","src-address":"/queues/src"`} {
 		t.Run(name, func(t *testing.T) {
 			directed(t, func(t *testing.T, cluster *Cluster) {

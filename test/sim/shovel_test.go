@@ -113,7 +113,7 @@ func TestShovelsSurviveTheLossOfTheirNode(t *testing.T) {
 	}
 }
 
-func TestShovelsMoveAnExactCountThroughOrderlyStops(t *testing.T) {
+func TestShovelsMoveExactMessageCountAcrossGracefulStops(t *testing.T) {
 	directed(t, func(t *testing.T, cluster *Cluster) {
 		c := shovelScript{cluster, t}
 		c.fill(1, 100, 20)

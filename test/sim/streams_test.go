@@ -19,7 +19,7 @@ func readStream(c *Cluster, host string, m *Machine, from any, prefetch uint16) 
 
 // A stream's leader fails under load. Readers on every node continue in order, without gaps or duplicates. Confirmed
 // messages keep their offsets after all nodes lose power.
-func TestStreamsOutliveTheirLeader(t *testing.T) {
+func TestStreamsSurviveLeaderFailover(t *testing.T) {
 	const n = 400
 	all := strings.Join(numbers(1, n), " ")
 	for _, how := range []string{"kill", "powercut", "isolate", "stop"} {

@@ -35,7 +35,7 @@ func wantStored(t *testing.T, s *Script, m *Machine, want map[string]string) {
 	}
 }
 
-func TestPreparedMessagesAreDeduplicatedScheduledAndOwned(t *testing.T) {
+func TestDeduplicationSchedulingAndQuotasApplyToPreparedMessages(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "ballast", 0)
 		m := c.Machines[2]
@@ -155,7 +155,7 @@ func TestTransactionsSettleForEveryKindOfConsumer(t *testing.T) {
 
 // The coordinator and the input queue's leader fail after the acknowledgement is prepared. The message's group key stays
 // locked until the new leader learns the transaction's outcome.
-func TestAPreparedAcknowledgementKeepsItsKeyThroughFailover(t *testing.T) {
+func TestPreparedAckKeepsGroupKeyLockedAcrossFailover(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "out", 0)
 		c.Connect("setup", c.Machines[1]).Must(&wire.QueueDeclare{Queue: "in", Durable: true, Arguments: wire.Table{"x-group-key": "header:key"}})
@@ -181,7 +181,7 @@ func TestAPreparedAcknowledgementKeepsItsKeyThroughFailover(t *testing.T) {
 }
 
 // A client reads a reply from a temporary queue, which is deleted before the client commits.
-func TestATransactionOutlivesTheQueueOfItsInput(t *testing.T) {
+func TestTransactionSurvivesDeletionOfItsInputQueue(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		durable(c, "out", 0)
 		m := c.Machines[2]
@@ -208,7 +208,7 @@ func TestATransactionOutlivesTheQueueOfItsInput(t *testing.T) {
 	})
 }
 
-func TestDeletingAQueueDoesNotHideARedelivery(t *testing.T) {
+func TestCommitOfRedeliveredMessageAbortsEvenAfterQueueDeletion(t *testing.T) {
 	directed(t, func(t *testing.T, c *Cluster) {
 		transferQueues(c, "1")
 		first := beginTransfer(c, c.Machines[2])

@@ -24,7 +24,7 @@ func queueWithTTL(name string, ttl time.Duration) *wire.QueueDeclare {
 	return &wire.QueueDeclare{Queue: name, Durable: true, Arguments: wire.Table{"x-message-ttl": ttl.Milliseconds()}}
 }
 
-func TestAQueueLeadersClockStepChangesNothing(t *testing.T) {
+func TestClockJumpOnQueueLeaderDoesNotAffectExpiry(t *testing.T) {
 	aheadAndBehind(t, func(t *testing.T, c *Cluster, offset time.Duration) {
 		m := c.Machines[0]
 		s := c.Publisher("publisher", m)
@@ -71,7 +71,7 @@ func TestAQueueLeadersClockStepChangesNothing(t *testing.T) {
 	})
 }
 
-func TestAClockStepKeepsMQTTState(t *testing.T) {
+func TestClockJumpDoesNotExpireMQTTState(t *testing.T) {
 	for role, name := range []string{"meta leader", "meta follower"} {
 		t.Run(name, func(t *testing.T) {
 			aheadAndBehind(t, func(t *testing.T, c *Cluster, offset time.Duration) {
@@ -149,7 +149,7 @@ func TestANodeStartsWithAWrongClock(t *testing.T) {
 	}
 }
 
-func TestTwoNodesIgnoreAClockStepOnOneNode(t *testing.T) {
+func TestTwoNodeClusterIgnoresClockJumpOnOneNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inCluster(t, 2, func(c *Cluster) {
 			m := c.Machines[0]

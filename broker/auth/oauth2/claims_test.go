@@ -45,7 +45,7 @@ func TestEmptyScopePrefixOverridesTheDefault(t *testing.T) {
 	}
 }
 
-func TestAnotherIssuerIsLoggedOrRefused(t *testing.T) {
+func TestIssuerMismatchIsLoggedOrRejected(t *testing.T) {
 	p := newProvider(t)
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder

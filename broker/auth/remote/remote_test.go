@@ -159,7 +159,7 @@ func TestB12HTTPPermissionDenials(t *testing.T) {
 	}
 }
 
-func TestAddresses(t *testing.T) {
+func TestInvalidServiceURLsAreRejected(t *testing.T) {
 	good := Config{User: "http://a/u", VHost: "https://a/v", Resource: "http://a/r", Topic: "http://a/t"}
 	if err := good.Validate(); err != nil {
 		t.Error(err)

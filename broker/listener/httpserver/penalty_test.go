@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/cluster/peer/memconn"
 )
 
-func TestPenaltyDoesNotCountAgainstTheConnectionLimit(t *testing.T) {
+func TestPenalizedConnectionDoesNotCountAgainstLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := memconn.New()
 		ln, err := network.Listen("n:80")

@@ -71,18 +71,18 @@ func TestUnknownFieldsAreReported(t *testing.T) {
 	wantNotes(t, report.Warnings, `queue "a" in vhost "/": unknown field "argumnets" is ignored; the known fields are name, `)
 }
 
-func TestMissingFieldsAreNamed(t *testing.T) {
+func TestImportErrorsNameTheMissingField(t *testing.T) {
 	report := importInto(t, "", `{"users":[{"name":"u","tags":""}],"permissions":[{"user":"u","vhost":"/","configure":"","write":""}],
 		"policies":[{"vhost":"/","name":"p","definition":{"max-length":1}}]}`)
 	wantNotes(t, report.Failed, `the required field "read" is missing`, `the required field "pattern" is missing`)
 }
 
-func TestAHashThatMatchesNoPasswordIsReported(t *testing.T) {
+func TestUnusablePasswordHashIsReported(t *testing.T) {
 	report := importInto(t, "", `{"users":[{"name":"u","tags":"","password_hash":"c2FsdPZ74g4rxkiIODsozJoil3c="}]}`)
 	wantNotes(t, report.Warnings, `user "u": no password matches this hash: it has 20 bytes`)
 }
 
-func TestSectionsThatAreNotReadAreReported(t *testing.T) {
+func TestIgnoredSectionsAreReported(t *testing.T) {
 	report := importInto(t, "/", `{"users":[{"name":"u","tags":""}],"queue":[{"name":"q"}]}`)
 	wantNotes(t, report.Warnings, "queue: ignored", "users: ignored")
 	report = importInto(t, "", `{"error":"not_authorized"}`)

@@ -33,7 +33,7 @@ func TestTypedArgumentsAndEscapedNamesAreImportedExactly(t *testing.T) {
 	}
 }
 
-func TestInvalidTypedArgumentsFailTheirEntry(t *testing.T) {
+func TestEntryWithInvalidTypedArgumentsIsRejected(t *testing.T) {
 	for _, typed := range []string{`[]`, `{"a":1}`, `{"a":"byte:128"}`, `{"a":"longstr"}`, `{"a":"int:1"}`, `{"%":"void:"}`, `{"A":"void:","%41":"void:"}`} {
 		wantNotes(t, importInto(t, "/", `{"queues":[{"name":"q","typed_arguments":`+typed+`}]}`).Failed, "typed_arguments")
 	}

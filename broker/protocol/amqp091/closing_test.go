@@ -114,7 +114,7 @@ func TestAClosingChannelDoesNotDelayOthers(t *testing.T) {
 	})
 }
 
-func TestAChannelErrorFollowsEarlierPublishes(t *testing.T) {
+func TestChannelErrorWaitsForEarlierPublishes(t *testing.T) {
 	bubble(t, func(t *testing.T, b *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		publishSlowly(b, c, time.Second/2)
 		c.Send(1, &wire.BasicAck{DeliveryTag: 7})

@@ -157,7 +157,7 @@ func TestQ3GlobalPrefetchOfOneQueue(t *testing.T) {
 }
 
 // When a consumer is canceled, the other consumers get its credit (compatibility row Q3).
-func TestQ3GlobalPrefetchIsInherited(t *testing.T) {
+func TestQ3GlobalPrefetchCreditIsRedistributedOnCancel(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
 	c.Send(1, &wire.BasicQos{PrefetchCount: 2, Global: true})
@@ -480,7 +480,7 @@ func TestE3ExclusiveQueues(t *testing.T) {
 
 // An empty queue name means the last declared queue. If the binding key is empty too, it defaults to that queue's name
 // (compatibility row E8).
-func TestE8LastQueue(t *testing.T) {
+func TestE8EmptyNameMeansLastDeclaredQueue(t *testing.T) {
 	_, c := open(t)
 	name := c.Declare(1, &wire.QueueDeclare{Exclusive: true}).Queue
 	c.Send(1, &wire.QueueBind{Exchange: "amq.direct"})

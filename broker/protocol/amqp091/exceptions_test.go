@@ -168,7 +168,7 @@ func TestA3CloseNamesTheMethod(t *testing.T) {
 
 // Frames between channel.close and close-ok are discarded. Afterward, the channel number can be reused (compatibility
 // row A5).
-func TestA5ClosingChannelDiscards(t *testing.T) {
+func TestA5ClosingChannelDiscardsFrames(t *testing.T) {
 	_, c := open(t)
 	c.Channel(2)
 	c.Send(1, &wire.BasicAck{DeliveryTag: 1}, &wire.QueueDeclare{Queue: "q"})

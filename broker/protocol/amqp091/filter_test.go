@@ -67,7 +67,7 @@ func TestFiltersAndBrowsersNeedLevel3(t *testing.T) {
 }
 
 // A channel requeues deliveries that exceed the global prefetch. A browser would never receive those messages again.
-func TestABrowserWithAcknowledgementsRefusesAGlobalPrefetch(t *testing.T) {
+func TestManualAckBrowserCannotUseGlobalPrefetch(t *testing.T) {
 	_, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q"})
 	prefetch(c, 1, true)

@@ -72,7 +72,7 @@ func waitInPublish(b *coretest.Broker, block func()) {
 	}
 }
 
-func TestEveryPublisherWaitIsVisible(t *testing.T) {
+func TestEveryCauseOfPublisherBackpressureIsReported(t *testing.T) {
 	for name, tt := range map[string]struct {
 		cause stats.WaitCause
 		begin func(b *coretest.Broker, c *amqptest.Client, lease slowLease) (end func())
@@ -167,7 +167,7 @@ func TestEveryPublisherWaitIsVisible(t *testing.T) {
 	}
 }
 
-func TestAPublisherThatIsServedPromptlyIsNotInFlow(t *testing.T) {
+func TestUndelayedPublisherIsNotInFlowState(t *testing.T) {
 	var seen flowObserver
 	bubble(t, func(t *testing.T, b *coretest.Broker, l *core.Broker, c *amqptest.Client) {
 		c.Declare(1, &wire.QueueDeclare{Queue: "q"})

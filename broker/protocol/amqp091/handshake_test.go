@@ -177,7 +177,7 @@ func TestB5RefusedLogin(t *testing.T) {
 }
 
 // The refusal must still be sent if a busy node delays it beyond the end of the login penalty.
-func TestRefusalIsSentAfterThePenaltyHasPassed(t *testing.T) {
+func TestLoginRefusalIsSentEvenIfThePenaltyHasElapsed(t *testing.T) {
 	_, address := start(t, func(c *amqptest.Config) { c.LoginPenalty = time.Nanosecond })
 	guess(amqptest.Dial(t, address))
 }

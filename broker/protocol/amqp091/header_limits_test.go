@@ -27,7 +27,7 @@ func getHeaders(c *amqptest.Client, queue string) wire.Table {
 	return p.Headers
 }
 
-func TestAFullHeaderTableGetsCountsAndCanBeRepublished(t *testing.T) {
+func TestFullHeaderTableGetsDeliveryCountsAndCanBeRepublished(t *testing.T) {
 	b, c := open(t)
 	c.Declare(1, &wire.QueueDeclare{Queue: "q", Durable: true, Arguments: wire.Table{"x-queue-type": "quorum"}})
 	c.Publish(1, &wire.BasicPublish{RoutingKey: "q"}, wire.Properties{Headers: mostHeaders()}, "m")

@@ -113,7 +113,7 @@ func TestAPublishIsRoutedWithEveryAcknowledgedBinding(t *testing.T) {
 	}
 }
 
-func TestARevokedPermissionAppliesOnANodeThatWasBehind(t *testing.T) {
+func TestPermissionRevocationAppliesOnALaggingNode(t *testing.T) {
 	for _, m := range []wire.Method{
 		&wire.BasicPublish{RoutingKey: "q"},
 		&wire.BasicGet{Queue: "q"},

@@ -9,7 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-func TestAMoverGetsItsConfirmsBeforeAnError(t *testing.T) {
+func TestMigrationClientReceivesPendingConfirmsBeforeAnError(t *testing.T) {
 	for _, closesConnection := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			b, ln := coretest.New(t), newPipeListener()

@@ -122,7 +122,7 @@ func TestG4MessageSize(t *testing.T) {
 }
 
 // The limit on partial messages applies across all channels of a connection (compatibility row A9).
-func TestA9AssemblyIsBounded(t *testing.T) {
+func TestA9PartialMessageBufferIsBounded(t *testing.T) {
 	_, c := open(t, func(c *amqptest.Config) { c.MaxMessageBytes, c.AssemblyBytes = 100_000, 150_000 })
 	c.Channel(2)
 	part := make([]byte, 90_000)

@@ -9,7 +9,7 @@ import (
 )
 
 // A consumer is canceled when its user loses read permission on the queue (compatibility row K14).
-func TestK14ConsumersEndWithTheirPermission(t *testing.T) {
+func TestK14RevokingPermissionCancelsConsumers(t *testing.T) {
 	b := coretest.New(t)
 	ln := amqptest.Listen(t)
 	l, stop := amqptest.Run(t, ln, amqptest.NewConfig(b))

@@ -42,7 +42,7 @@ func (s leasedSink) Deliver(ds []leader.Delivery) {
 	s.Deliveries.Deliver(ds)
 }
 
-func TestDeliveriesWithAnExpiredLeaseAreFlagged(t *testing.T) {
+func TestDeliveriesWithAnExpiredLeaseAreMarkedRedelivered(t *testing.T) {
 	large := strings.Repeat("x", 100<<10) // written in several parts
 	bodies := []string{"fresh", "stale", "fresh" + large, "stale" + large, "stale", "fresh"}
 	_, c := open(t, func(cfg *amqptest.Config) { cfg.Queues = leasedQueues{cfg.Queues} })

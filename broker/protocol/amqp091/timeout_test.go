@@ -48,7 +48,7 @@ func TestH11ConsumerTimeout(t *testing.T) {
 }
 
 // A delivery whose acknowledgement is rolled back keeps its original deadline (compatibility row H11).
-func TestH11ATimeoutOutlivesARollback(t *testing.T) {
+func TestH11RollbackKeepsTheOriginalAckDeadline(t *testing.T) {
 	bubble(t, func(t *testing.T, _ *coretest.Broker, _ *core.Broker, c *amqptest.Client) {
 		c.Declare(1, &wire.QueueDeclare{Queue: "q"})
 		tag := c.Consume(1, &wire.BasicConsume{Queue: "q"})

@@ -125,7 +125,7 @@ func TestEndingABlockedLinkDoesNotStallTheConnection(t *testing.T) {
 	}
 }
 
-func TestAHandleOrChannelCanBeReusedBeforeItsResponse(t *testing.T) {
+func TestHandleOrChannelCanBeReusedWhileDetachOrEndIsPending(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		free := r.fillBuffer("slow")
 		c := r.connect()
@@ -152,7 +152,7 @@ func TestAHandleOrChannelCanBeReusedBeforeItsResponse(t *testing.T) {
 	})
 }
 
-func TestClosingPublishesForEveryLinkThatCanContinue(t *testing.T) {
+func TestCloseFlushesHeldMessagesOfEveryUnblockedLink(t *testing.T) {
 	for _, ending := range []wire10.Performative{&wire10.End{}, &wire10.Close{}} {
 		run(t, func(t *testing.T, r *rig) {
 			r.fillBuffer("stuck")
@@ -195,7 +195,7 @@ func TestClosingWaitsWhileARateQuotaAdmitsMessages(t *testing.T) {
 	})
 }
 
-func TestAReaderResumesWhenTheNodeHoldsFewerBytes(t *testing.T) {
+func TestReadingResumesWhenTheNodeBacklogShrinks(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.coreCfg.MaxMessageBytes, r.coreCfg.AssemblyTotal = 1000, 4000
 		r.declare("fast")

@@ -175,7 +175,7 @@ func TestSlowCommitDoesNotBlockItsConnection(t *testing.T) {
 	})
 }
 
-func TestCommitFollowsUnconfirmedMessages(t *testing.T) {
+func TestCommitWaitsForEarlierUnconfirmedMessages(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		j := r.jms("a")
 		j.Coordinate(0)
@@ -244,7 +244,7 @@ func TestCommitOutlivesItsConnection(t *testing.T) {
 }
 
 // Waiting for a slow commit times out, and must still leave enough time to end the link.
-func TestSlowCommitDoesNotKeepATemporaryQueue(t *testing.T) {
+func TestSlowCommitDoesNotPreventTemporaryQueueDeletion(t *testing.T) {
 	for _, ending := range []wire10.Performative{&wire10.Detach{Handle: 3, Closed: true}, &wire10.End{}} {
 		run(t, func(t *testing.T, r *rig) {
 			r.delayCommits()
@@ -273,7 +273,7 @@ func TestSlowCommitDelaysOnlyTheFirstDetach(t *testing.T) {
 	})
 }
 
-func TestClosingPublishesTheMessagesBehindASlowCommit(t *testing.T) {
+func TestCloseFlushesMessagesWaitingForASlowCommit(t *testing.T) {
 	for _, ending := range []wire10.Performative{&wire10.End{}, &wire10.Close{}} {
 		run(t, func(t *testing.T, r *rig) {
 			r.delayCommits()

@@ -169,7 +169,7 @@ func TestDrainResponseWaitsBehindTransfers(t *testing.T) {
 	})
 }
 
-func TestFlowDuringADrainReplacesIt(t *testing.T) {
+func TestNewFlowSupersedesAPendingDrain(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		q := r.spyOnQueues()
 		r.fillQueue("a")

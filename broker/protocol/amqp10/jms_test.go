@@ -37,7 +37,7 @@ func (r *rig) wantQueueCount(want int) {
 	}
 }
 
-func TestJMSSubscriptionDiscardsWhatItDoesNotSelect(t *testing.T) {
+func TestJMSSubscriptionDiscardsNonMatchingMessages(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		j, other := r.jms("a"), r.jms("b")
 		j.Produce(0, "news/eu", "topic")

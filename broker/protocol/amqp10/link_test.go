@@ -119,7 +119,7 @@ func TestLinksWithTheSameNameAreIndependent(t *testing.T) {
 	})
 }
 
-func TestAttachErrorsNameWhatTheClientSent(t *testing.T) {
+func TestAttachErrorsUseAMQP10FieldNames(t *testing.T) {
 	const offset, values, unfiltered = "rabbitmq:stream-offset-spec", "rabbitmq:stream-filter", "rabbitmq:stream-match-unfiltered"
 	run(t, func(t *testing.T, r *rig) {
 		r.fillQueue("")

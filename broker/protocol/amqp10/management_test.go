@@ -35,7 +35,7 @@ func TestManagementRequestsRenewTheirCredit(t *testing.T) {
 	})
 }
 
-func TestManagementErrorsHaveTheirScope(t *testing.T) {
+func TestManagementErrorsCloseOnlyTheAffectedEndpoint(t *testing.T) {
 	type client = *amqp10test.Client
 	declare := amqp10test.ManagementRequest("PUT", "/queues/q", wire10.Map{})
 	request := func(payload []byte) func(client) {

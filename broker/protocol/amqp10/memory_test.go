@@ -28,7 +28,7 @@ func liveBytes() int64 {
 	return int64(m.HeapAlloc)
 }
 
-func TestSmallAttachFramesThatNeedMuchMemoryAreLimited(t *testing.T) {
+func TestAttachFramesAreLimitedByDecodedSize(t *testing.T) {
 	for name, change := range map[string]func(*wire10.Attach){
 		"elements": func(a *wire10.Attach) { a.Properties = costlyMap(900) },
 		"selector": func(a *wire10.Attach) {

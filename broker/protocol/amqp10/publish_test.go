@@ -82,7 +82,7 @@ func TestVersion1AddressesCanBeForbidden(t *testing.T) {
 	})
 }
 
-func TestTheAnonymousRelayRejectsSingleMessages(t *testing.T) {
+func TestAnonymousRelayRejectsMessagesIndividually(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		c := r.connect()
 		c.AttachSender(0, "")
@@ -99,7 +99,7 @@ func TestTheAnonymousRelayRejectsSingleMessages(t *testing.T) {
 	})
 }
 
-func TestOutcomesFollowConfirmsAndPrecedeTheEnd(t *testing.T) {
+func TestOutcomesAreSentAfterConfirmsAndBeforeSessionEnd(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.declare("q")
 		r.HoldConfirms()

@@ -10,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire10"
 )
 
-func TestPublisherDoesNotApplyAFilterThatReadsTheClock(t *testing.T) {
+func TestTimeDependentFilterIsNotAppliedAtPublishTime(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		source := durableSource("t", "")
 		text := fmt.Sprint("UTC() > ", time.Now().UnixMilli())

@@ -27,7 +27,7 @@ func (r *rig) expectNoFailures(ready uint64, unacked int) {
 	}
 }
 
-func TestPrefetchedJMSMessagesAreMarkedButHaveNotFailed(t *testing.T) {
+func TestPrefetchedJMSMessagesCountAsRedeliveredButNotFailed(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.fillQueue("a")
 		for _, want := range []uint32{0, 1, 1} {

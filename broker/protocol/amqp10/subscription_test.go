@@ -158,7 +158,7 @@ func TestSubscriptionIgnoresTheDefaultQueueType(t *testing.T) {
 	})
 }
 
-func TestOfflineSubscriptionStoresOnlyWhatItSelects(t *testing.T) {
+func TestOfflineSubscriptionStoresOnlyMatchingMessages(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		j := r.jms("a")
 		j.Coordinate(0)
@@ -184,7 +184,7 @@ func TestOfflineSubscriptionStoresOnlyWhatItSelects(t *testing.T) {
 	})
 }
 
-func TestOnlyItsConnectionReceivesFromATemporaryTopic(t *testing.T) {
+func TestTemporaryTopicDeliversOnlyToTheOwningConnection(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		j, other := r.jms("a"), r.jms("b")
 		name := j.Produce(0, "", "temporary-topic")

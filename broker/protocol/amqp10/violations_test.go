@@ -14,7 +14,7 @@ import (
 )
 
 // Each case starts with a link to queue q on handle 0 of channel 0, plus an unrelated link (9) and session (9).
-func TestAViolationEndsOnlyItsScope(t *testing.T) {
+func TestProtocolViolationClosesOnlyTheAffectedEndpoint(t *testing.T) {
 	type client = *amqp10test.Client
 	body := amqp10test.Data("x")
 	attach := func(address string, changes ...func(*wire10.Attach)) func(client) {

@@ -38,7 +38,7 @@ func TestRefusedClientDoesNotDisplaceAMemberOfASharedSubscription(t *testing.T) 
 	})
 }
 
-func TestRevokedWillIsNotReleasedWhenItsNodeFails(t *testing.T) {
+func TestNodeFailureDoesNotTriggerWillAfterPermissionIsRevoked(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		p := mc.Clean("c")
 		p.Will = &packet.Will{Topic: "status", Payload: []byte("gone"), Retain: true}
@@ -55,7 +55,7 @@ func TestRevokedWillIsNotReleasedWhenItsNodeFails(t *testing.T) {
 	})
 }
 
-func TestWillNotesWhetherItsUserIsInternal(t *testing.T) {
+func TestWillMessageRecordsWhetherTheUserIsInternal(t *testing.T) {
 	for _, internal := range []bool{true, false} {
 		run(t, func(t *testing.T, r *rig) {
 			p := login("guest", "guest")

@@ -42,7 +42,7 @@ func TestARefusedHandoverKeepsAMessageGroupInOrder(t *testing.T) {
 }
 
 // Another member checks for a claim only if the message is flagged as redelivered.
-func TestAClaimedMessageGoesBackAsRedelivered(t *testing.T) {
+func TestClaimedMessageIsRequeuedAsRedelivered(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.refusedHandover().drop()
 		time.Sleep(2 * refusedPause)

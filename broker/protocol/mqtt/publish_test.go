@@ -45,7 +45,7 @@ func TestAcknowledgementsFollowConfirmsInOrder(t *testing.T) {
 	})
 }
 
-func TestFailedPublishClosesUnlessItCanBeReported(t *testing.T) {
+func TestPublishFailureReturnsAReasonCodeOrDisconnects(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.bindQueue("a")
 		r.Refuse(confirm.ErrRefused)
@@ -106,7 +106,7 @@ func TestReceiveMaximumIsEnforced(t *testing.T) {
 	})
 }
 
-func TestPacketsOfAnySizeAndSplit(t *testing.T) {
+func TestPacketsAreParsedRegardlessOfSizeAndFragmentation(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		sub, pub := r.subscriber(v3, mc.Clean(""), "a", 1), r.connect(v3, mc.Clean(""))
 		var stream []byte
@@ -150,7 +150,7 @@ func TestPermissions(t *testing.T) {
 	})
 }
 
-func TestRevokedPermissionClosesAndKeepsTheSession(t *testing.T) {
+func TestRevokedPermissionDisconnectsButKeepsTheSession(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		feed, stored := r.subscriber(v5, mc.Clean(""), "a", 0), r.subscriber(v5, mc.Persistent("p"), "a", 1)
 		publisher := r.connect(v5, mc.Clean(""))
@@ -212,7 +212,7 @@ func TestRetainedMessages(t *testing.T) {
 	})
 }
 
-func TestRetainedMessageSurvivesTheConnectionOfADurableSession(t *testing.T) {
+func TestRetainedDeliveryToDurableSessionSurvivesReconnect(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.publish(retained(mc.Publish(1, "a", "x", 2)))
 		r.subscriber(v3, mc.Persistent("c"), "a", 2).expectOnly("PUBLISH #1 a=x q2 retain")

@@ -45,7 +45,7 @@ func TestFIFOKeepsOrder(t *testing.T) {
 	}
 }
 
-func TestWiderKeysCoverTheirKey(t *testing.T) {
+func TestWidenedBindingKeysCoverTheOriginalKey(t *testing.T) {
 	var c convert.Converter
 	for key, topic := range map[string]string{"a.*.c": "a/b/c", "a.#": "a", ".a": "/a", "a.b.c.d.e.f.g.h.i.j": "a/b/c/d/e/f/g/h/i/j"} {
 		for _, wider := range widerKeys(key) {

@@ -57,7 +57,7 @@ func TestWakeUpsDoNotExtendTheIdleTimeout(t *testing.T) {
 	})
 }
 
-func TestReadEndsWithTheCauseOfItsContext(t *testing.T) {
+func TestReadReturnsTheContextCancellationCause(t *testing.T) {
 	withConn(t, func(t *testing.T, ctx context.Context, c *conn, _ net.Conn) {
 		ctx, cancel := context.WithCancelCause(ctx)
 		time.AfterFunc(time.Hour, func() { cancel(core.ErrShutdown); c.Interrupt() })

@@ -86,7 +86,7 @@ func TestLogin(t *testing.T) {
 	}
 }
 
-func TestRefusedClientIsNotifiedThenHeldForThePenalty(t *testing.T) {
+func TestFailedLoginSendsErrorThenDelaysClose(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		a, began := r.dial(), time.Now()
 		a.send("CONNECT|login:guest|passcode:wrong", "CONNECT|login:guest|passcode:guest")

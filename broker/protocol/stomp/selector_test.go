@@ -23,7 +23,7 @@ func TestSubscribeHeadersBecomeConsumerArguments(t *testing.T) {
 	}
 }
 
-func TestATopicSubscriptionDiscardsWhatItsSelectorSkips(t *testing.T) {
+func TestTopicSubscriptionDiscardsMessagesNotMatchingSelector(t *testing.T) {
 	for _, mode := range []string{"ack:auto", "ack:client|prefetch-count:1"} {
 		run(t, func(t *testing.T, r *rig) {
 			a := r.connect()

@@ -34,7 +34,7 @@ func TestReceiptsFollowCommitsInOrder(t *testing.T) {
 	})
 }
 
-func TestErrorFollowsEarlierReceiptsAndEndsLaterOnes(t *testing.T) {
+func TestErrorIsSentAfterEarlierReceiptsAndSuppressesLaterOnes(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		a := r.connect()
 		r.HoldConfirms()

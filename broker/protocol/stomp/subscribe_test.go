@@ -168,7 +168,7 @@ func TestWebSocketGetsOneFramePerWrite(t *testing.T) {
 	})
 }
 
-func TestDisconnectDoesNotWaitForTheDeletionOfRandomQueues(t *testing.T) {
+func TestDisconnectDoesNotWaitForServerNamedQueueDeletion(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.KeepUnused() // only an explicit deletion removes a queue
 		a := r.connect()

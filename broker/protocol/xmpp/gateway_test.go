@@ -102,7 +102,7 @@ func TestElection(t *testing.T) {
 	})
 }
 
-func TestOrderlyDisconnectAcknowledgesWhatWasWritten(t *testing.T) {
+func TestOrderlyDisconnectAcknowledgesSentDeliveries(t *testing.T) {
 	run(t, func(r *rig) {
 		s := r.online()
 		s.holdPings()

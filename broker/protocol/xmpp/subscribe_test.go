@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/topology"
 )
 
-func TestLifeOfASubscription(t *testing.T) {
+func TestSubscriptionLifecycle(t *testing.T) {
 	run(t, func(r *rig) {
 		s := r.connect()
 		s.presence("subscribe", alice, "missing@gw")
@@ -44,7 +44,7 @@ func TestLifeOfASubscription(t *testing.T) {
 	})
 }
 
-func TestDeliveriesGoToTheBestResourceUntilTheLastLeaves(t *testing.T) {
+func TestDeliveriesGoToTheHighestPriorityOnlineResource(t *testing.T) {
 	run(t, func(r *rig) {
 		s := r.online()
 		s.subscribe(alice, "amq.direct@gw")
@@ -60,7 +60,7 @@ func TestDeliveriesGoToTheBestResourceUntilTheLastLeaves(t *testing.T) {
 	})
 }
 
-func TestBodiesStayText(t *testing.T) {
+func TestMessageBodiesAreEscapedOrBase64Encoded(t *testing.T) {
 	run(t, func(r *rig) {
 		s := r.online()
 		r.put(alice, "</body></message><iq/>", "\x00\xff", strings.Repeat("&", MinStanzaSize/2), strings.Repeat("x", 2*MinStanzaSize), "last")
@@ -197,7 +197,7 @@ func TestSubscriptionsNeedTheAllowListAndPermissions(t *testing.T) {
 	})
 }
 
-func TestSubscriberWhoLeftTheAllowListGetsNothing(t *testing.T) {
+func TestSubscriberRemovedFromAllowListGetsNoDeliveries(t *testing.T) {
 	run(t, func(r *rig) {
 		r.online()
 		r.stop()

@@ -67,7 +67,7 @@ func wantOffset(t *testing.T, want time.Duration, nodes ...*node) {
 	}
 }
 
-func TestAMinorityCannotMoveTheTime(t *testing.T) {
+func TestMinorityOfClocksCannotChangeClusterTime(t *testing.T) {
 	for seed := range uint64(30) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -93,7 +93,7 @@ func TestAMinorityCannotMoveTheTime(t *testing.T) {
 	}
 }
 
-func TestTheTimeFollowsAMajority(t *testing.T) {
+func TestClusterTimeFollowsMajorityOfClocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for size := 1; size <= 5; size++ {
 			nodes := startAll(size)
@@ -108,7 +108,7 @@ func TestTheTimeFollowsAMajority(t *testing.T) {
 	})
 }
 
-func TestStoredTimesDecideBetweenTwoClocks(t *testing.T) {
+func TestStoredTimestampBreaksTieBetweenTwoClocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, offset := range []time.Duration{day, -day} {
 			wrong, right := start(2, offset), start(2, 0)
@@ -141,7 +141,7 @@ func TestARollingUpgradeDoesNotSpreadAWrongClock(t *testing.T) {
 	})
 }
 
-func TestADelayIsNotSkew(t *testing.T) {
+func TestNetworkDelayIsNotReportedAsClockSkew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := startAll(3)
 		sent, r := time.Now(), nodes[1].Read()

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestTheDirectoryIsNotAPattern(t *testing.T) {
+func TestDirectoryPathIsNotTreatedAsAGlob(t *testing.T) {
 	for _, name := range []string{"a[", "a[1]", "a*", "a?", `a\1`} {
 		root := t.TempDir()
 		own := filepath.Join(root, name, "snapshots", "1-2-3"+unfinished)

@@ -98,7 +98,7 @@ func TestAProcessPauseIsNotAStall(t *testing.T) {
 	})
 }
 
-func TestStoresCountTheirWrites(t *testing.T) {
+func TestTrackerCountsWritesToWrappedStores(t *testing.T) {
 	var tracker Tracker
 	must := func(err error) {
 		t.Helper()

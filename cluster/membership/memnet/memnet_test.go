@@ -79,7 +79,7 @@ func TestPackets(t *testing.T) {
 	})
 }
 
-func TestAnAddressIsForOneTransportAtATime(t *testing.T) {
+func TestListenFailsWhileAddressIsInUse(t *testing.T) {
 	n := New(1)
 	a := listen(t, n, "10.0.0.1:1")
 	if _, err := n.Listen("10.0.0.1:1"); err == nil {

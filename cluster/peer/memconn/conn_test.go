@@ -60,7 +60,7 @@ func TestBytesArriveInOrderAfterTheLatency(t *testing.T) {
 	})
 }
 
-func TestCutPathHoldsBytesBackUntilItHeals(t *testing.T) {
+func TestPartitionDelaysBytesUntilHealed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New()
 		near, far := connect(t, n)
@@ -78,7 +78,7 @@ func TestCutPathHoldsBytesBackUntilItHeals(t *testing.T) {
 	})
 }
 
-func TestKilledHostResetsAndRefuses(t *testing.T) {
+func TestKilledHostResetsConnectionsAndRefusesDials(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New()
 		near, _ := connect(t, n)
@@ -118,7 +118,7 @@ func TestVanishedHostIsSilent(t *testing.T) {
 	})
 }
 
-func TestWriterWaitsForAFullBuffer(t *testing.T) {
+func TestWriteBlocksWhileBufferIsFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New()
 		near, far := connect(t, n)

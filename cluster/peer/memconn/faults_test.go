@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestRefuseResetsAndRefusesInOneDirection(t *testing.T) {
+func TestRefuseFaultAffectsOnlyOneDirection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := New()
 		near, far := connect(t, n)

@@ -167,7 +167,7 @@ func TestAFailedCommandChangesNothing(t *testing.T) {
 	})
 }
 
-func TestOnlyARequiredPluginsFailureAbortsStartup(t *testing.T) {
+func TestPluginFailureAbortsStartupOnlyIfPluginIsRequired(t *testing.T) {
 	run(t, func(f *fixture) {
 		f.cfg.Named, f.cfg.Configured = []string{plugins.WebMQTT}, map[string]string{plugins.WebMQTT: "a file", plugins.STOMP: "a key"}
 		busy, err := f.network.Listen(mqttPort)
@@ -198,7 +198,7 @@ func TestSuspensionCoversPluginsThatAreEnabledLater(t *testing.T) {
 	})
 }
 
-func TestStartSeesAnOfflineCommandThatFollowedOpen(t *testing.T) {
+func TestStartAppliesOfflineChangesMadeAfterOpen(t *testing.T) {
 	run(t, func(f *fixture) {
 		var err error
 		f.Runner, err = Open(f.cfg)

@@ -44,7 +44,7 @@ func isolated(t *testing.T, test func(*Testbed)) {
 	}
 }
 
-func TestDiskFaultsHaveTheirEffect(t *testing.T) {
+func TestInjectedDiskFaultsTakeEffect(t *testing.T) {
 	isolated(t, func(bed *Testbed) {
 		d := bed.Nodes[0].Disk
 		must(t, os.Mkdir(d.DataDir(), 0o700))

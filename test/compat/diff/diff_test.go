@@ -7,7 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/wire"
 )
 
-func TestCompareFindsTheFewestLines(t *testing.T) {
+func TestCompareProducesMinimalDiff(t *testing.T) {
 	tests := []struct{ name, reference, warren, want string }{
 		{"equal", "a b c", "a b c", ""},
 		{"one line changed", "a b c", "a x c", "- b\n+ x"},

@@ -69,7 +69,7 @@ func TestEveryRequiredRowIsTested(t *testing.T) {
 }
 
 // Each row of section Q must be listed exactly once as a difference, and each listed difference must be tested.
-func TestDifferencesAreNamed(t *testing.T) {
+func TestDeliberateDifferencesAreListedAndTested(t *testing.T) {
 	shown, named, rows := make(map[string]bool), make(map[string]bool), known()
 	for _, sc := range All() {
 		shown[sc.Differs] = true

@@ -8,7 +8,7 @@ import (
 )
 
 // The first block is full, the second is a bitmap, and the third is a list.
-func TestNumbersCanBeRemovedAnywhere(t *testing.T) {
+func TestSetRemoveWorksInEveryBlockType(t *testing.T) {
 	var s Set
 	want := make(map[uint64]bool)
 	const end = 2<<blockBits + 100

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestPathsAreRoutedAsTheyWereSent(t *testing.T) {
+func TestRouterMatchesTheRawEscapedPath(t *testing.T) {
 	var rt router
 	say := func(name string) Handler {
 		return func(w http.ResponseWriter, _ *http.Request, p Params) error {

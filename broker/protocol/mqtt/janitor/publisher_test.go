@@ -93,7 +93,7 @@ func TestPublisher(t *testing.T) {
 	})
 }
 
-func TestWillsOfInternalUsersAreCheckedAgain(t *testing.T) {
+func TestWillPermissionsAreRecheckedForInternalUsers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := coretest.New(t)
 		b.Topic = &auth.TopicPermission{Write: `^status\.{client_id}$`}

@@ -35,7 +35,7 @@ func TestReaderFindsTheEndOfAStanza(t *testing.T) {
 	}
 }
 
-func TestReaderSkipsAStanzaAndGoesOn(t *testing.T) {
+func TestReaderContinuesAfterAnInvalidStanza(t *testing.T) {
 	for want, content := range map[string]string{
 		"the limit is 32768": strings.Repeat("x", 8*limit),
 		"33 levels deep":     strings.Repeat("<a>", MaxDepth) + strings.Repeat("</a>", MaxDepth),

@@ -53,7 +53,7 @@ func TestEnvelopeCannotHideAUserID(t *testing.T) {
 }
 
 // RabbitMQ represents an MQTT message's correlation data and response topic differently in the two AMQP versions.
-func TestMQTTMessageIsNotTakenForAMQP10(t *testing.T) {
+func TestMQTTMessageIsNotMistakenForAMQP10(t *testing.T) {
 	fields := wire10.Properties{CorrelationID: wire10.AppendBinary(nil, []byte("c")), ReplyTo: wire10.AppendString(nil, "/exchanges/amq.topic/r")}
 	d := parse10(0, withData(fields.Append(nil), nil))
 	properties := encode(t, wire.Properties{CorrelationID: "c", Headers: wire.Table{"x-reply-to-topic": "r"}})

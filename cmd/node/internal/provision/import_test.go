@@ -33,7 +33,7 @@ func TestWhichImportResultsStopTheNode(t *testing.T) {
 	}
 }
 
-func TestABrokenDefinitionsFileIsNamedWithItsPosition(t *testing.T) {
+func TestDefinitionsSyntaxErrorIncludesFileAndPosition(t *testing.T) {
 	_, err := Decode([]File{{Name: "empty"}, {Name: "a", Text: []byte("{}")}, {Name: "b", Text: []byte("{\n,")}})
 	if err == nil || !strings.Contains(err.Error(), "b: invalid JSON: line 2, column 1") {
 		t.Errorf("got %v", err)

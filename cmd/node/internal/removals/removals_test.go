@@ -57,7 +57,7 @@ func logged(t *testing.T, observe func(*Recorder)) []string {
 	return strings.Split(strings.TrimSpace(log.String()), "\n")
 }
 
-func TestWarningsAreRateLimitedAndOmitNoMessage(t *testing.T) {
+func TestRateLimitedWarningsStillCountEveryMessage(t *testing.T) {
 	lines := logged(t, func(r *Recorder) {
 		s := &queue.Settings{VHost: "/", Name: "orders"}
 		for range 10 {
@@ -87,7 +87,7 @@ func TestManyQueuesShareAWarning(t *testing.T) {
 	}
 }
 
-func TestADelayedMessageIsLoggedWithTheReasonOfItsMetric(t *testing.T) {
+func TestUnroutableDelayedMessageHasSameReasonInLogAndMetric(t *testing.T) {
 	lines := logged(t, func(r *Recorder) { r.Observe(&queue.Settings{Name: "q", Delays: "x"}, queue.DeadLetterNoTarget, 1) })
 	if !strings.Contains(lines[0], "reason=unroutable_after_delay") {
 		t.Errorf("logged %q", lines)
