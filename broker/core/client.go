@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
+	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/stats"
 )
@@ -68,6 +69,7 @@ type Client struct {
 	settling      []*Consumer // consumers with buffered settlements
 	buffer        bufferUse
 	quotas        clientQuotas
+	footprint     *budget.Account // the memory of the idle connection, its sessions and its consumers
 
 	annotationBytes int // see Consumer.limitAnnotations; also only for the client's goroutine
 
@@ -150,7 +152,11 @@ func (c *Client) Open(ctx context.Context, vhost string) error {
 		}
 		c.release = release
 	}
-	return c.identity.VHostAccess(vhost)
+	err := c.identity.VHostAccess(vhost)
+	if err == nil {
+		c.footprint, err = openFootprint(c.cfg.Memory, &c.Info)
+	}
+	return err
 }
 
 // Start makes an open client visible to operators. All later calls must use the returned context, or one derived from it.
@@ -282,6 +288,7 @@ func (c *Client) Close() {
 			c.cfg.Events.ConnectionClosed(c.withProperties())
 		}
 	}
+	c.footprint.Close()
 	if c.release != nil {
 		c.release()
 	}

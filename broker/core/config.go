@@ -33,6 +33,7 @@ type Config struct {
 	Lease     Lease          // nil: Definitions are always current
 	Alarms    Alarms         // nil: there are no alarms
 	Quotas    *quota.Limiter // nil: there are no quotas
+	Memory    *quota.Memory  // nil: memory is unlimited
 	Admission Admission      // nil: virtual hosts and users have no limits
 	Cleanup   Cleanup        // nil: declares do not wait for pending removals
 	Events    Events         // nil: there are no events

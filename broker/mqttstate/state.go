@@ -28,6 +28,7 @@ type State struct {
 	owned         map[Process]map[*Session]struct{}
 	timers        *btree.BTreeG[timer]
 	pendingWills  map[Key]int
+	sessionBytes  map[string]int64 // by virtual host
 	willBytes     int64
 	retainedCount int64
 	retainedBytes int64
@@ -42,6 +43,7 @@ func New() *State {
 		retained:     make(map[string]*topicfilter.Topics[*Retained]),
 		owned:        make(map[Process]map[*Session]struct{}),
 		timers:       btree.NewG(treeDegree, timer.less),
+		sessionBytes: make(map[string]int64),
 		pendingWills: make(map[Key]int),
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/leader"
 	"github.com/warrenmq/warren/broker/queue"
+	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/cluster/internal/wait"
 	"github.com/warrenmq/warren/cluster/tick"
 )
@@ -48,6 +49,7 @@ type Config struct {
 	Session queue.Session // identifies this process as a publisher
 	Local   Local
 	Conns   Conns
+	Memory  *quota.Memory // nil: memory is unlimited
 	// Locate returns the target that serves a queue, or false if the queue is unknown.
 	Locate func(queue.ID) (Target, bool)
 	// Replicas lists the ServerIDs of a group's replicas.

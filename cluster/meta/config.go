@@ -82,6 +82,7 @@ type Config struct {
 
 	Limits     topology.Limits  // limits for definitions created through this node; the same on all nodes
 	MQTTLimits mqttstate.Limits // for the MQTT commands of this node; the same on all nodes
+	Guard      Guard            // may be nil
 
 	GroupsPerNode int // queue groups of the default size per node; default 4
 	Replicas      int // replicas per queue group; default 3

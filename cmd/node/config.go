@@ -133,7 +133,7 @@ type Config struct {
 	// The node gives up its leaderships much sooner, after 1 s.
 	StallTimeout time.Duration
 
-	// CacheBytes is the size of the log's memory cache. Default: 48 MiB.
+	// CacheBytes is the size of the log's memory cache. Default: 1/16 of the node's memory, up to 48 MiB.
 	CacheBytes int64
 
 	// UnconfirmedBytes limits the bytes in flight from this node to the leader of one queue group. Publishers wait at

@@ -23,6 +23,7 @@ func (b *builder) startMetrics(p *parts) error {
 		b.disk.Collect,
 		b.clock.AddMetrics,
 		b.spiller.Collect,
+		b.memory.Collect,
 		collect.Transactions{Edge: b.edge, Engines: b.cluster.Engines}.Collect,
 		collect.MQTT{Meta: b.cluster.Meta}.Collect,
 		b.xmppCluster().Collect,

@@ -62,7 +62,7 @@ func (b *builder) assembleQueues(incarnation string) (err error) {
 	b.removals = removals.New(&b.stats, queueLogger)
 	b.leading = &cluster.Leading{
 		Self: b.cluster.Self, Meta: b.cluster.Meta, Edge: b.edge, Engines: b.cluster.Engines, Liveness: b.cluster.Liveness, Clock: b.clock.Now,
-		Unused: b.definitions.Unused, Expired: b.definitions.Expired, DeadLetter: b.deadLetters.DeadLetter, Ledger: b.removals.Observe,
+		Unused: b.definitions.Unused, Expired: b.definitions.Expired, DeadLetter: b.deadLetters.DeadLetter, Ledger: b.removals.Observe, Memory: b.memory.Budget,
 		CountReturns: b.cfg.CountReturns, VHosts: &b.stats.VHosts, Filters: &b.stats.Filters, Releases: &b.stats.Releases, Logger: queueLogger,
 		DroppedAnnotations: &b.stats.DroppedAnnotations, Stopping: func() bool { return b.ineligible.Is(nodestate.ShuttingDown) },
 	}
@@ -121,6 +121,7 @@ func (b *builder) assembleEdge(hexIncarnation string) error {
 		Session:   queue.Session{Incarnation: incarnation, Epoch: b.cluster.Self.Epoch},
 		Local:     b.cluster.Engines,
 		Conns:     b.conns,
+		Memory:    b.memory.Budget,
 		Locate:    func(id queue.ID) (edge.Target, bool) { return cluster.Locate(b.cluster.Meta, id) },
 		Replicas:  b.view.Replicas,
 		HomeAlive: b.view.HomeAlive,

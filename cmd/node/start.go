@@ -30,6 +30,7 @@ func (b *builder) start(ctx context.Context, p *parts, afterReset bool) error {
 	p.start("cluster listener", func(ctx context.Context) error { return b.server.Run(ctx, b.endpoints.Peers) })
 	p.start("raft transports", b.cluster.Transports.Run)
 	p.start("alarms", b.cluster.Alarms.Run)
+	p.start("memory budget", b.memory.Run)
 	p.start("statistics", b.recorder.Run)
 	p.start("meta group", b.cluster.Meta.Run)
 	if err := b.awaitCluster(ctx, p); err != nil || ctx.Err() != nil {
