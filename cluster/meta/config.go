@@ -107,6 +107,9 @@ type Config struct {
 
 	// ClockReady is closed once Clock can be trusted. No MQTT state expires before then. Nil means always trusted.
 	ClockReady <-chan struct{}
+
+	// Slow, if set, reports whether a node, which may be this one, is much slower than its peers.
+	Slow func(serverID string) bool
 }
 
 // Validate reports the first missing or invalid field.

@@ -38,6 +38,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/provision"
 	"github.com/warrenmq/warren/cmd/node/internal/quotas"
 	"github.com/warrenmq/warren/cmd/node/internal/removals"
+	"github.com/warrenmq/warren/cmd/node/internal/slownode"
 	"github.com/warrenmq/warren/cmd/node/internal/spilling"
 )
 
@@ -59,6 +60,7 @@ type builder struct {
 	memory    *memory.Monitor
 	conns     *peer.Conns
 	server    *peer.Server
+	slowNodes *slownode.Watcher
 
 	edge        *edge.Edge
 	definitions *cluster.Definitions
@@ -201,6 +203,7 @@ func (b *builder) assembleMeta(peerAddr string) (err error) {
 		Transport: b.cluster.Transports.Transport(metaGroup),
 		Conns:     b.conns,
 		Members:   b.view.MetaMembers,
+		Slow:      b.view.Slow,
 		Replica:   b.cluster.Transports.Replica,
 		Limits:    b.cfg.ClusterLimits,
 		Guard:     b.memory.Definitions,
@@ -227,6 +230,7 @@ func (b *builder) assembleMeta(peerAddr string) (err error) {
 	}
 	b.cluster.Meta = m
 	m.Register(b.server)
+	b.slowNodes = slownode.New(slownode.Config{Self: b.cluster.Self.Node, Log: b.log, Meta: m, Conns: b.conns, Flags: b.cluster.Flags, Logger: b.cfg.Logger})
 	return nil
 }
 

@@ -21,6 +21,7 @@ func (b *builder) startMetrics(p *parts) error {
 	collectors := []func(*metrics.Families){ // in the order of the output
 		replication.Add,
 		b.disk.Collect,
+		b.slowNodes.Collect,
 		b.clock.AddMetrics,
 		b.spiller.Collect,
 		b.memory.Collect,

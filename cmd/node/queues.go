@@ -100,6 +100,8 @@ func (b *builder) assembleHost() (err error) {
 		Forgot:         b.stores.MayHaveLost,
 		Preferred:      b.view.Preferred,
 		Yields:         b.view.CannotLead,
+		Slow:           b.view.Slow,
+		Flapping:       b.slowNodes.Flapping,
 		Clock:          b.clock.Now,
 		SnapshotLimits: b.cfg.World.SnapshotLimits,
 		Logger:         b.cfg.Logger,

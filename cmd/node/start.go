@@ -84,6 +84,7 @@ func (b *builder) startQueues(p *parts) {
 	p.start("spilling of transient messages", b.spiller.Run)
 	p.start("discard warnings", b.removals.Run)
 	p.start("dead-lettering", b.deadLetters.Run)
+	p.start("slow node detection", b.slowNodes.Run)
 	p.start("queue groups", b.cluster.Host.Run)
 	p.start("edge", b.edge.Run)
 	p.start("definitions", b.definitions.Run)
