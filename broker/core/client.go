@@ -105,7 +105,8 @@ func (b *Broker) NewClient(conn Conn, info Info) *Client {
 	}
 	c := &Client{Info: info, b: b, cfg: &b.cfg, conn: conn, receivedAt: now, wake: make(chan struct{}, 1)}
 	c.flow.queue.First = c.flushSettlements // acknowledgements may free the space that a publish waits for
-	c.flow.metadata.First = c.flow.queue.First
+	c.flow.metadata.First, c.flow.memory.First = c.flow.queue.First, c.flow.queue.First
+	c.flow.queue.Memory = &c.flow.memory
 	return c
 }
 
@@ -275,7 +276,7 @@ func (c *Client) Close() {
 	}
 	c.DeleteExclusiveQueues()
 	c.stopExpiry()
-	c.b.buffered.Add(-c.buffer.reported)
+	c.buffer.close()
 	if c.started.Load() && !c.Info.Internal {
 		c.cfg.Stats.AddChurn(stats.ConnectionClosed, 1)
 		c.protocolStats.Connections.Add(-1)

@@ -88,7 +88,7 @@ func (s *Server) wire() error {
 		globals.Routes(),
 		s.links.Routes(),
 		(&bindings.API{Defs: defs, Operations: operations}).Routes(),
-		(&messages.Client{Defs: defs, Dial: cfg.Dialer.Open}).Routes(),
+		(&messages.Client{Defs: defs, Dial: cfg.Dialer.Open, MaxBodyBytes: cfg.MaxBodyBytes, Memory: cfg.Core.Memory}).Routes(),
 		(&messages.Browser{Defs: defs, Audit: s.audit, Store: cfg.Messages, Now: cfg.Core.Clock.Now}).Routes(),
 		(&mqtt.API{
 			Defs: defs, Audit: s.audit, Store: cfg.MQTT.Store, Exchange: cfg.MQTT.Exchange,

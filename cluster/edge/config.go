@@ -86,10 +86,11 @@ func (c Config) withDefaults() Config {
 
 // Edge gives this node access to all queues of the cluster. Run must be running.
 type Edge struct {
-	cfg    Config
-	logger *slog.Logger
-	stats  publishStats
-	txs    coordinator
+	cfg        Config
+	logger     *slog.Logger
+	stats      publishStats
+	txs        coordinator
+	publishing publishMemory
 
 	mu          sync.RWMutex
 	targets     map[queue.ID]Target
@@ -109,6 +110,7 @@ type Edge struct {
 func New(cfg Config) *Edge {
 	cfg = cfg.withDefaults()
 	return &Edge{
+		publishing:  newPublishMemory(cfg.Memory),
 		cfg:         cfg,
 		logger:      cfg.Logger,
 		targets:     make(map[queue.ID]Target),

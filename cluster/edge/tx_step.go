@@ -167,6 +167,8 @@ func (s *txServer) Step(ctx context.Context, r *pb.TransactionStepRequest) (*pb.
 		engine.KeepPrepared(c.ID)
 		return &pb.TransactionStepReply{}, nil
 	}
+	s.edge.publishing.charge(len(r.Messages))
+	defer s.edge.publishing.release(reservation{bytes: len(r.Messages)})
 	result, err := engine.Transact(ctx, leader.TxRequest{Command: c, Messages: r.Messages, From: caller})
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())

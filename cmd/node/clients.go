@@ -91,7 +91,7 @@ func (b *builder) serveClients(p *parts) error {
 	}
 	// Start the links after the front ends that they connect to, so that the links stop first on shutdown.
 	supervisor := b.links.Open(links.Config{
-		ClusterName: b.cfg.ClusterName, PredeclaredShovels: b.cfg.PredeclaredShovels, Dial: b.cfg.World.Dial, Local: local,
+		ClusterName: b.cfg.ClusterName, PredeclaredShovels: b.cfg.PredeclaredShovels, Dial: b.cfg.World.Dial, Local: local, Memory: b.memory.Budget,
 		Meta: b.cluster.Meta, View: b.view, Edge: b.edge, Clock: b.clock, Events: b.outboxes.Events, Logger: b.cfg.Logger,
 	})
 	p.start("shovels and federation links", supervisor.Run)

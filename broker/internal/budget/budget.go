@@ -12,7 +12,7 @@
 //     A message that is larger than the free memory therefore passes too.
 //
 // An account that waits while it holds more than SmallBytes can deadlock with others that do the same. Acquire a whole
-// message at once, or make sure that the held memory is released regardless of the wait.
+// message at once, make sure that the held memory is released regardless of the wait, or use a Buffer.
 //
 // A nil Budget is unlimited, and its accounts are nil. All methods are safe for concurrent use. They take no lock other
 // than the budget's own, so callers may hold any lock.
@@ -36,6 +36,7 @@ type Budget struct {
 	overdrawn [numUses]*Account // the account that has overdrawn the budget for each use, or nil
 	vhosts    map[string]*vhost
 	waiting   list.List // the *waitQueue values that have requests, least recently served first
+	buffers   buffers
 }
 
 // vhost holds the pools of a virtual host. It exists while the virtual host has open accounts.
@@ -106,7 +107,7 @@ func (b *Budget) take(a *Account, n int64) bool {
 	if a.staysSmall(n) {
 		mustStayFree = a.vhost.traffic/8 + p.held/4
 	}
-	if b.free()-n < mustStayFree && p.held+n > SmallBytes {
+	if (b.free()-n < mustStayFree || b.exceedsBufferLimit(a, n)) && p.held+n > SmallBytes {
 		if a.staysSmall(n) || p.largeAccounts > 0 || b.overdrawn[a.use] != nil {
 			return false
 		}

@@ -33,11 +33,16 @@ func (b *Budget) submit(r *request) bool {
 	if a.tryAcquire(r.bytes) {
 		return true
 	}
+	b.beginWait(r)
+	return false
+}
+
+func (b *Budget) beginWait(r *request) {
+	a := r.account
 	a.requests = append(a.requests, r)
 	b.uses[a.use].Waiting++
 	b.uses[a.use].Waits++
 	b.enqueue(r)
-	return false
 }
 
 // withdraw fails r if it is still waiting.

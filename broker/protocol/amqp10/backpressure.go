@@ -54,7 +54,9 @@ func (b *nodeBacklog) exceeds(limit uint64) (relief <-chan struct{}, exceeded bo
 // hold keeps a delivery until resume publishes it.
 func (p *publisher) hold(d *incoming) {
 	kept := *d
-	kept.payload, kept.tag = bytes.Clone(d.payload), bytes.Clone(d.tag)
+	if !d.owned {
+		kept.payload, kept.tag = bytes.Clone(d.payload), bytes.Clone(d.tag)
+	}
 	p.held = append(p.held, kept)
 	if len(p.held) == 1 {
 		p.link.setPaused(true)
@@ -144,6 +146,7 @@ func (p *publisher) close(context.Context, ending) {
 // addHeld counts held bytes, and stops or resumes the renewal of the session windows.
 func (c *conn) addHeld(bytes int64) {
 	c.backlog.bytes += bytes
+	c.client.AddBlocked(bytes)
 	c.server.held.add(bytes, c.limits.AssemblyTotal)
 	congested := uint64(c.backlog.bytes) > c.limits.AssemblyBytes/8
 	if c.congested.Swap(congested) && !congested {
