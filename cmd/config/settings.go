@@ -323,7 +323,7 @@ func (s *Settings) resources() []Setting {
 				"0 uses 1/32 of the node's memory, up to 256 MiB, but at least 4 times max_message_size."},
 		{Flag: "partial-message-buffer-total", OldFlag: "unfinished-total", Default: "0", Value: size(&c.UnfinishedTotal),
 			Meaning: "Memory limit across all connections for partially received messages and uncommitted transactions. " +
-				"When the limit is exceeded, the node closes connections that use more than an equal share of this memory and keep sending. " +
+				"At this limit, or earlier if the memory budget is short, publishers wait and take turns to finish. " +
 				"0 uses 1/4 of the node's memory."},
 		{Flag: "delivery-window", Default: "1MiB", Value: size(&c.DeliveryWindow),
 			Meaning: "Maximum size of the messages in flight to one consumer. A message is in flight until it is written to the socket."},

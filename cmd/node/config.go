@@ -143,7 +143,7 @@ type Config struct {
 	// UnfinishedBytes limits the partial messages and open transactions of one connection. A client that exceeds it is
 	// disconnected. The default depends on the node's memory.
 	UnfinishedBytes uint64
-	// UnfinishedTotal is the same limit for all connections together. Default: a quarter of the node's memory.
+	// UnfinishedTotal is the limit for all connections together, at which publishers wait. Default: a quarter of the node's memory.
 	UnfinishedTotal uint64
 
 	// DeliveryWindow limits the bytes delivered to a consumer but not yet written to its socket. Default: 1 MiB.
