@@ -119,7 +119,7 @@ func (c *coder) session(v *Session) {
 	number(c, &v.Expiry)
 	c.time(&v.Disconnected)
 	optional(c, &v.Will, (*coder).will)
-	c.flag(&v.HasQueue)
+	c.sessionFlags(v)
 	number(c, &v.NextNumber)
 	list(c, &v.Inbound, (*coder).inbound)
 	list(c, &v.Released, (*coder).delivery)

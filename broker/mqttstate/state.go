@@ -52,13 +52,14 @@ func New() *State {
 type change struct {
 	*State
 	Header
+	level    uint64
 	hasVHost func(string) bool
 	effects  Effects
 }
 
 // Apply applies a batch and returns one outcome for each command. hasVHost reports whether a virtual host exists.
 func (s *State) Apply(b *Batch, hasVHost func(string) bool) ([]Outcome, Effects) {
-	c := change{State: s, Header: b.Header, hasVHost: hasVHost}
+	c := change{State: s, Header: b.Header, level: b.Level, hasVHost: hasVHost}
 	outcomes := make([]Outcome, len(b.Commands))
 	for i, command := range b.Commands {
 		outcomes[i].Result, outcomes[i].Err = command.apply(&c)
@@ -106,13 +107,12 @@ func (s *State) DeleteVHost(name string) []Eviction {
 // Recover advances all counters after a forced recovery. The lost log entries may have issued numbers that queues still
 // remember, and a queue would drop a new message with a reused number as a duplicate.
 func (s *State) Recover() {
-	const jump = 1 << 40
 	if s.serial == 0 {
 		return
 	}
-	s.serial += jump
+	s.serial += recoveryJump
 	s.sessions.Ascend(func(session *Session) bool {
-		session.NextNumber += jump
+		session.NextNumber += recoveryJump
 		return true
 	})
 }

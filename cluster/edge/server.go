@@ -25,6 +25,7 @@ type Server struct {
 func (e *Edge) Register(r grpc.ServiceRegistrar) {
 	pb.RegisterEdgeServer(r, &Server{edge: e})
 	pb.RegisterTransactionsServer(r, &txServer{edge: e})
+	pb.RegisterFlowsServer(r, &flowServer{edge: e})
 }
 
 func notLeading(group uint64) error {

@@ -33,6 +33,7 @@ import (
 	"github.com/warrenmq/warren/cmd/node/internal/diskwatch"
 	"github.com/warrenmq/warren/cmd/node/internal/links"
 	"github.com/warrenmq/warren/cmd/node/internal/memory"
+	"github.com/warrenmq/warren/cmd/node/internal/mqttflows"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/cmd/node/internal/outboxes"
 	"github.com/warrenmq/warren/cmd/node/internal/provision"
@@ -63,6 +64,7 @@ type builder struct {
 	slowNodes *slownode.Watcher
 
 	edge        *edge.Edge
+	mqttFlows   *mqttflows.Store
 	definitions *cluster.Definitions
 	leading     *cluster.Leading
 	routes      *routing.Table

@@ -5,6 +5,7 @@ import (
 	"github.com/warrenmq/warren/broker/quota"
 	"github.com/warrenmq/warren/broker/topology"
 	"github.com/warrenmq/warren/cmd/node/internal/memory"
+	"github.com/warrenmq/warren/cmd/node/internal/mqttflows"
 )
 
 // newMemory creates the memory budget. Nearly every component needs the budget, so it reaches them through closures.
@@ -15,6 +16,7 @@ func (b *builder) newMemory() *memory.Monitor {
 	}, b.cfg.Logger)
 	m.Measure(quota.MemoryCaches, func() int64 { return b.log.Stats().CacheBytes })
 	m.Measure(quota.MemoryQueued, func() int64 { return int64(b.spiller.Stats().MemoryBytes) })
+	m.Measure(quota.MemoryQueued, func() int64 { return mqttflows.Memory(b.cluster.Host.Groups()) })
 	return m
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/warrenmq/warren/cluster/group"
 	"github.com/warrenmq/warren/cluster/membership"
 	"github.com/warrenmq/warren/cmd/node/internal/adapt"
+	"github.com/warrenmq/warren/cmd/node/internal/mqttflows"
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
 	"github.com/warrenmq/warren/cmd/node/internal/removals"
 	"github.com/warrenmq/warren/cmd/node/internal/spilling"
@@ -134,6 +135,7 @@ func (b *builder) assembleEdge(hexIncarnation string) error {
 
 		UnconfirmedBytes: b.cfg.UnconfirmedBytes, PublishTimeout: b.cfg.PublishTimeout,
 	})
+	b.mqttFlows = &mqttflows.Store{Flows: edge.NewFlows(b.edge), Meta: b.cluster.Meta, Engines: b.cluster.Engines, Logger: b.cfg.Logger}
 	b.edge.Register(b.server)
 	return nil
 }

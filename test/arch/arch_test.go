@@ -37,7 +37,7 @@ var mayImport = map[string][]string{
 	"broker/filter":   {"broker/format10", "broker/queue", "broker/selector", "broker/wire", "broker/wire10"},
 	"broker/leader":   {"broker/filter", "broker/message", "broker/queue", "broker/stats"},
 	"broker/mqttstate": {
-		"broker/mqttstate", "broker/queue", "broker/topicfilter",
+		"broker/level", "broker/mqttstate", "broker/queue", "broker/topicfilter",
 	},
 	"broker/topicfilter": {},
 	"broker/workerstate": {"broker/topology"},

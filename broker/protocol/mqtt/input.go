@@ -83,7 +83,7 @@ func (in *input) read(ctx context.Context) error {
 		return packet.Errorf(packet.KeepAliveTimeout, "a packet is incomplete, and fewer than %d bytes of it have arrived in %v",
 			socket.PacketProgress, socket.PacketTimeout)
 	}
-	if err != nil && !errors.Is(err, socket.ErrIdle) && ctx.Err() == nil {
+	if err != nil && !errors.Is(err, socket.ErrIdle) && !errors.Is(err, context.Cause(ctx)) {
 		return fmt.Errorf("%w: %w", errSocket, err)
 	}
 	return err
