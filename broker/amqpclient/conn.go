@@ -35,7 +35,6 @@ type Conn struct {
 	frames *wire.Reader
 
 	out        *outbox
-	memory     *inboxMemory
 	backlog    atomic.Int64  // bytes of the deliveries in all inboxes
 	readerWake chan struct{} // signaled when the backlog shrinks or c.closing is set
 	closing    atomic.Bool
@@ -167,7 +166,6 @@ var errCloseConfirmed = fmt.Errorf("connection %w", ErrClosed)
 // has read all frames. Deliveries that arrive in the meantime are dropped.
 func (c *Conn) Close() error {
 	c.closing.Store(true)
-	c.memory.close()
 	wait.Signal(c.readerWake)
 	c.out.end(&wire.ConnectionClose{ReplyCode: wire.ReplySuccess, ReplyText: "OK"})
 	timeout := time.AfterFunc(closeTimeout, func() { c.fail(fmt.Errorf("no reply to connection.close within %v", closeTimeout)) })
@@ -204,6 +202,5 @@ func (c *Conn) end(err error) {
 	for _, ch := range channels {
 		ch.end(err)
 	}
-	c.memory.close()
 	close(c.done)
 }

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -49,9 +48,6 @@ type Config struct {
 	// UncheckedProperties delivers a 0-9-1 message whose properties cannot be decoded, instead of failing the connection.
 	UncheckedProperties bool
 	TLS                 *tls.Config // defaults for amqps, which the URI's parameters override
-	// Memory, if set, is the budget that deliveries wait for before they are read. They count for the local virtual host MemoryVHost.
-	Memory      *budget.Budget
-	MemoryVHost string
 }
 
 const (
@@ -72,7 +68,6 @@ func Dial(ctx context.Context, u URI, cfg Config) (*Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot connect to %v: %w", u, cmp.Or(context.Cause(ctx), err))
 	}
-	c.memory = newInboxMemory(cfg)
 	c.running.Go(func() { c.fail(c.read()) })
 	c.running.Go(func() {
 		defer close(c.writerDone)

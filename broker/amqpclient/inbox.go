@@ -58,7 +58,6 @@ func (b *Inbox[T]) put(item T, bytes int) {
 	b.items = append(b.items, item)
 	b.bytes += int64(bytes)
 	b.conn.backlog.Add(int64(bytes))
-	b.conn.memory.add(bytes)
 	wait.Signal(b.ready)
 }
 
@@ -85,7 +84,6 @@ func (b *Inbox[T]) clear() {
 
 func (b *Inbox[T]) releaseBacklog() {
 	b.conn.backlog.Add(-b.bytes)
-	b.conn.memory.add(-int(b.bytes))
 	b.bytes = 0
 	wait.Signal(b.conn.readerWake)
 }

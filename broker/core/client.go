@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/auth"
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/internal/wait"
 	"github.com/warrenmq/warren/broker/stats"
 )
@@ -69,7 +68,6 @@ type Client struct {
 	settling      []*Consumer // consumers with buffered settlements
 	buffer        bufferUse
 	quotas        clientQuotas
-	footprint     *budget.Account // the memory of the idle connection, its sessions and its consumers
 
 	annotationBytes int // see Consumer.limitAnnotations; also only for the client's goroutine
 
@@ -105,8 +103,7 @@ func (b *Broker) NewClient(conn Conn, info Info) *Client {
 	}
 	c := &Client{Info: info, b: b, cfg: &b.cfg, conn: conn, receivedAt: now, wake: make(chan struct{}, 1)}
 	c.flow.queue.First = c.flushSettlements // acknowledgements may free the space that a publish waits for
-	c.flow.metadata.First, c.flow.memory.First = c.flow.queue.First, c.flow.queue.First
-	c.flow.queue.Memory = &c.flow.memory
+	c.flow.metadata.First = c.flow.queue.First
 	return c
 }
 
@@ -153,11 +150,7 @@ func (c *Client) Open(ctx context.Context, vhost string) error {
 		}
 		c.release = release
 	}
-	err := c.identity.VHostAccess(vhost)
-	if err == nil {
-		c.footprint, err = openFootprint(c.cfg.Memory, &c.Info)
-	}
-	return err
+	return c.identity.VHostAccess(vhost)
 }
 
 // Start makes an open client visible to operators. All later calls must use the returned context, or one derived from it.
@@ -276,7 +269,7 @@ func (c *Client) Close() {
 	}
 	c.DeleteExclusiveQueues()
 	c.stopExpiry()
-	c.buffer.close()
+	c.b.buffered.Add(-c.buffer.reported)
 	if c.started.Load() && !c.Info.Internal {
 		c.cfg.Stats.AddChurn(stats.ConnectionClosed, 1)
 		c.protocolStats.Connections.Add(-1)
@@ -289,7 +282,6 @@ func (c *Client) Close() {
 			c.cfg.Events.ConnectionClosed(c.withProperties())
 		}
 	}
-	c.footprint.Close()
 	if c.release != nil {
 		c.release()
 	}

@@ -33,7 +33,6 @@ type Config struct {
 	Lease     Lease          // nil: Definitions are always current
 	Alarms    Alarms         // nil: there are no alarms
 	Quotas    *quota.Limiter // nil: there are no quotas
-	Memory    *quota.Memory  // nil: memory is unlimited
 	Admission Admission      // nil: virtual hosts and users have no limits
 	Cleanup   Cleanup        // nil: declares do not wait for pending removals
 	Events    Events         // nil: there are no events
@@ -70,8 +69,8 @@ type Config struct {
 	MaxPropertyBytes int    // encoded properties must fit one AMQP frame; default 131,052
 	// AssemblyBytes limits the partial messages and open transactions of one connection (default 4 * MaxMessageBytes).
 	AssemblyBytes uint64
-	// AssemblyTotal is the same limit for all connections together (default 1 GiB). Above it, connections wait
-	// and take turns to finish their messages and transactions.
+	// AssemblyTotal is the same limit for all connections together (default 1 GiB). Above it, a connection that has
+	// more than its share cannot buffer more.
 	AssemblyTotal uint64
 	// DeliveryWindow is the byte credit per consumer (default 1 MiB). DeliveryBudget is the total credit per connection
 	// (default 16 MiB). Consumers beyond the budget get a small window.

@@ -18,8 +18,6 @@ import (
 	"context"
 	"errors"
 	"time"
-
-	"github.com/warrenmq/warren/broker/internal/budget"
 )
 
 // Message is a message in the encoding of AMQP 0-9-1, unless AMQP10 is set.
@@ -105,10 +103,6 @@ type Config struct {
 	AckMode  AckMode
 	Prefetch int // 0 means DefaultPrefetch; it is lowered to fit Limit and the rates
 	MaxBytes int // Run stops receiving while it holds this much; 0 means 64 MiB
-
-	// Memory, if set, is the budget that counts the unconfirmed messages, for the local virtual host MemoryVHost.
-	Memory      *budget.Budget
-	MemoryVHost string
 
 	// Limit is the number of messages to move; 0 means no limit. With NoAck, the messages that are delivered
 	// beyond the limit are forwarded too, because they cannot be requeued.

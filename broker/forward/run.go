@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/internal/wait"
 )
 
@@ -34,14 +33,12 @@ const (
 // which may then be duplicated. It also returns nil when the work is complete.
 func Run(ctx context.Context, from OpenSource, to OpenDestination, cfg Config) (Stats, error) {
 	f := &forwarder{
-		cfg: cfg, open: to, prefetch: cfg.prefetch(), maxBytes: cfg.maxBytes(),
-		memory:         cfg.Memory.Account(budget.Publishing, cfg.MemoryVHost),
+		cfg: cfg, open: to, prefetch: cfg.prefetch(),
 		window:         window{inFlight: make(map[uint64]*entry)},
 		pacer:          pacer{messageRate: cfg.MessageRate, byteRate: cfg.ByteRate},
 		retryDelay:     backoff{first: firstRetryDelay, limit: maxRetryDelay},
 		reconnectDelay: backoff{first: cfg.ReconnectDelay, limit: maxReconnectDelay},
 	}
-	defer f.memory.Close()
 	destination, err := to(ctx)
 	if err != nil {
 		if ctx.Err() != nil {
@@ -69,7 +66,7 @@ func Run(ctx context.Context, from OpenSource, to OpenDestination, cfg Config) (
 		f.closeDestination(ctx)
 		return Stats{}, fmt.Errorf("source: %w", err)
 	}
-	f.deliveries = pump(work, &wg, f.receiveCharged)
+	f.deliveries = pump(work, &wg, f.source.Receive)
 	err = f.loop(ctx, work, &wg)
 	f.closeDestination(ctx)
 	f.acknowledge()
@@ -88,9 +85,6 @@ type forwarder struct {
 	prefetch int
 	window   window
 	pacer    pacer
-	maxBytes int
-	memory   *budget.Account
-	charged  int // bytes in the memory account that belong to the window
 
 	stats, reported Stats
 	started         bool // Report has been called
@@ -131,9 +125,8 @@ func (f *forwarder) loop(ctx, work context.Context, wg *sync.WaitGroup) error {
 		if f.sourceErr != nil {
 			f.window.abandon(f.probe)
 		}
-		f.releaseMemory()
 		deliveries := f.deliveries
-		if f.window.len() > f.prefetch || f.window.bytes >= f.maxBytes {
+		if f.window.len() > f.prefetch || f.window.bytes >= cmp.Or(f.cfg.MaxBytes, defaultMaxBytes) {
 			deliveries = nil
 		}
 		// A stop does not wait for held messages, because the destination may never accept them.
@@ -222,7 +215,6 @@ func (f *forwarder) loseSource(err error) {
 }
 
 func (f *forwarder) receive(b batch[Message]) error {
-	f.charged += totalSize(b.items)
 	for _, m := range b.items {
 		if f.limitReached() && f.cfg.AckMode != NoAck {
 			break // closing the source requeues the rest

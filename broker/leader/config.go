@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/budget"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/stats"
 )
@@ -14,8 +13,6 @@ import (
 // Config holds an engine's dependencies and options.
 type Config struct {
 	Log Log
-	// Memory is the node's memory budget, or nil for no limit.
-	Memory *budget.Budget
 	// Term is the Raft term of this leader, or 0 if the log is not replicated.
 	Term uint64
 	// Edges lists the edges that may hold deliveries from an earlier leader. Announce is called for each. It may be

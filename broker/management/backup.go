@@ -26,7 +26,6 @@ type backupAPI struct {
 	defs      api.Catalog
 	audit     *auditlog.Log
 	mqttStore mqttstate.Store
-	mqttFlows mqttstate.FlowStore
 	capture   CaptureFunc
 	cut       CutFunc
 	restore   *restore.Service
@@ -170,21 +169,17 @@ func (s *backupAPI) startBackup(ctx context.Context, scope backupScope) (*starte
 	var d transfer.DefinitionsJSON
 	paused := s.pauses(scope)
 	if !paused { // without a pause, view runs after the capture, which is too late
-		b.progress, err = s.readProgress(ctx, b, scope)
-		if err != nil {
-			return nil, err
-		}
+		b.progress = s.readProgress(b, scope)
 	}
 	view := func(ctx context.Context) ([]*topology.Queue, error) {
 		if err := s.awaitDefinitions(ctx); err != nil {
 			return nil, err
 		}
 		d = s.exporter.ClusterDefinitions(ctx, list)
-		var err error
 		if paused {
-			b.progress, err = s.readProgress(ctx, b, scope)
+			b.progress = s.readProgress(b, scope)
 		}
-		return b.queues, err
+		return b.queues, nil
 	}
 	b.capture, err = s.cutFunc(scope)(ctx, b.queues, view)
 	if err != nil {

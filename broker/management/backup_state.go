@@ -1,11 +1,7 @@
 package management
 
 import (
-	"context"
-	"fmt"
-
 	"github.com/warrenmq/warren/broker/backup"
-	"github.com/warrenmq/warren/broker/management/internal/mqtt"
 	"github.com/warrenmq/warren/broker/mqttstate"
 	"github.com/warrenmq/warren/broker/queue"
 	"github.com/warrenmq/warren/broker/topology"
@@ -26,10 +22,10 @@ type sessionProgress struct {
 	exchanges *mqttstate.Exchanges
 }
 
-func (s *backupAPI) readProgress(ctx context.Context, b *startedBackup, scope backupScope) (p backupProgress, err error) {
+func (s *backupAPI) readProgress(b *startedBackup, scope backupScope) (p backupProgress) {
 	p.format = backup.VersionFor(b.header.Level)
 	if p.format < backup.Version2 {
-		return p, nil
+		return p
 	}
 	if s.restore != nil && s.restore.Links != nil && scope.queue == "" {
 		p.checkpoints = s.restore.Links.Checkpoints(scope.vhost)
@@ -45,36 +41,22 @@ func (s *backupAPI) readProgress(ctx context.Context, b *startedBackup, scope ba
 		}
 	})
 	if s.mqttStore != nil {
-		p.sessions, err = s.readSessions(ctx, b.vhosts, scope.queue)
+		p.readSessions(s.mqttStore, b.vhosts)
 	}
-	return p, err
+	return p
 }
 
-// readSessions returns the MQTT sessions that have unfinished flows. If onlyQueue is set, only the session of that queue is
-// read from a queue group, so that the backup does not depend on unrelated groups.
-func (s *backupAPI) readSessions(ctx context.Context, vhosts []string, onlyQueue string) (map[queue.ProducerID]sessionProgress, error) {
-	sessions, groups := make(map[queue.ProducerID]sessionProgress), make(map[uint64]bool)
-	s.mqttStore.Read(func(state *mqttstate.State) {
+func (p *backupProgress) readSessions(store mqttstate.Store, vhosts []string) {
+	p.sessions = make(map[queue.ProducerID]sessionProgress)
+	store.Read(func(state *mqttstate.State) {
 		for _, vhost := range vhosts {
-			for session := range state.Sessions(mqttstate.Key{VHost: vhost}) {
-				if x := session.Exchanges(); x != nil {
-					sessions[session.Producer] = sessionProgress{session.Key, x}
-				}
-				if session.Flows.Group != 0 && (onlyQueue == "" || onlyQueue == mqttstate.QueueName(session.ClientID)) {
-					groups[session.Flows.Group] = true
+			for s := range state.Sessions(mqttstate.Key{VHost: vhost}) {
+				if x := s.Exchanges(); x != nil {
+					p.sessions[s.Producer] = sessionProgress{s.Key, x}
 				}
 			}
 		}
 	})
-	for _, g := range mqtt.ReadFlows(ctx, s.mqttStore, s.mqttFlows, groups) {
-		if g.Err != nil {
-			return nil, fmt.Errorf("cannot read the MQTT sessions for a backup: %w", g.Err)
-		}
-		for _, session := range g.Sessions {
-			sessions[session.Producer] = sessionProgress{session.Key, session.Exchanges()}
-		}
-	}
-	return sessions, nil
 }
 
 // matchQueues prepares the MQTT sessions for writing. It drops the outbound QoS flows of deleted queues.

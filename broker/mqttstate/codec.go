@@ -21,8 +21,6 @@ const (
 	kindRestoreRetained
 	kindRestoreSession
 	kindRestoreExchanges // a RestoreSession with Exchanges
-
-	kindMoveFlows uint8 = 24
 )
 
 // AppendHeader appends the beginning of a batch. Encoded commands follow it directly.
@@ -61,8 +59,6 @@ func kindOf(command Command) uint8 {
 		return kindOpen
 	case Update:
 		return kindUpdate
-	case MoveFlows:
-		return kindMoveFlows
 	case Close:
 		return kindClose
 	case Abort:
@@ -108,12 +104,6 @@ func (c *coder) command(kind uint8, in Command) Command {
 	case kindUpdate:
 		v, _ := in.(Update)
 		c.update(&v)
-		return v
-	case kindMoveFlows:
-		v, _ := in.(MoveFlows)
-		c.key(&v.Key)
-		number(c, &v.Generation)
-		c.flowLocation(&v.To)
 		return v
 	case kindClose:
 		v, _ := in.(Close)

@@ -10,7 +10,6 @@ import (
 type Batch struct {
 	Header
 	Commands []Command
-	Level    uint64 // the cluster level at which the batch is applied; not encoded
 }
 
 // Header holds the fields that all commands of a Batch share.
@@ -90,8 +89,7 @@ type Retain struct {
 
 // Claim assigns a QoS 2 message of a shared subscription to a session. The first claim wins, and later ones return
 // the same Handover. The caller publishes the message to the winner's queue with the Handover's stamp, acknowledges
-// it in the shared queue, and submits Unclaim when that acknowledgement is committed. From cluster level 4, a message
-// without an earlier claim fails with ErrClaimMoved.
+// it in the shared queue, and submits Unclaim when that acknowledgement is committed.
 type Claim struct {
 	Key
 	Generation   uint64

@@ -30,7 +30,6 @@ func (o Open) apply(c *change) (Result, error) {
 	if !resumed {
 		s = &Session{Key: o.Key, Producer: c.newProducer(), NextNumber: 1}
 		c.sessions.ReplaceOrInsert(s)
-		c.addSessionBytes(s.VHost, recordBytes(s.Key))
 	}
 	c.modify(s, func() {
 		s.Generation, s.Owner, s.User = c.nextSerial(), owner, o.User
@@ -175,7 +174,6 @@ func (c *change) end(s *Session) {
 	}
 	c.unindex(s)
 	c.sessions.Delete(s)
-	c.addSessionBytes(s.VHost, -recordBytes(s.Key))
 	c.deleteQueue(s.VHost, QueueName(s.ClientID))
 }
 
@@ -192,7 +190,7 @@ func (s *State) modify(session *Session, edit func()) {
 
 func (s *State) index(session *Session) {
 	if session.Will != nil {
-		s.addWillBytes(session.VHost, session.Will.Size())
+		s.willBytes += int64(session.Will.Size())
 	}
 	if t, ok := sessionTimer(session); ok {
 		s.timers.ReplaceOrInsert(t)
@@ -207,7 +205,7 @@ func (s *State) index(session *Session) {
 
 func (s *State) unindex(session *Session) {
 	if session.Will != nil {
-		s.addWillBytes(session.VHost, -session.Will.Size())
+		s.willBytes -= int64(session.Will.Size())
 	}
 	if t, ok := sessionTimer(session); ok {
 		s.timers.Delete(t)

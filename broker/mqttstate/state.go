@@ -28,7 +28,6 @@ type State struct {
 	owned         map[Process]map[*Session]struct{}
 	timers        *btree.BTreeG[timer]
 	pendingWills  map[Key]int
-	sessionBytes  map[string]int64 // by virtual host
 	willBytes     int64
 	retainedCount int64
 	retainedBytes int64
@@ -43,7 +42,6 @@ func New() *State {
 		retained:     make(map[string]*topicfilter.Topics[*Retained]),
 		owned:        make(map[Process]map[*Session]struct{}),
 		timers:       btree.NewG(treeDegree, timer.less),
-		sessionBytes: make(map[string]int64),
 		pendingWills: make(map[Key]int),
 	}
 }
@@ -52,14 +50,13 @@ func New() *State {
 type change struct {
 	*State
 	Header
-	level    uint64
 	hasVHost func(string) bool
 	effects  Effects
 }
 
 // Apply applies a batch and returns one outcome for each command. hasVHost reports whether a virtual host exists.
 func (s *State) Apply(b *Batch, hasVHost func(string) bool) ([]Outcome, Effects) {
-	c := change{State: s, Header: b.Header, level: b.Level, hasVHost: hasVHost}
+	c := change{State: s, Header: b.Header, hasVHost: hasVHost}
 	outcomes := make([]Outcome, len(b.Commands))
 	for i, command := range b.Commands {
 		outcomes[i].Result, outcomes[i].Err = command.apply(&c)
@@ -107,12 +104,13 @@ func (s *State) DeleteVHost(name string) []Eviction {
 // Recover advances all counters after a forced recovery. The lost log entries may have issued numbers that queues still
 // remember, and a queue would drop a new message with a reused number as a duplicate.
 func (s *State) Recover() {
+	const jump = 1 << 40
 	if s.serial == 0 {
 		return
 	}
-	s.serial += recoveryJump
+	s.serial += jump
 	s.sessions.Ascend(func(session *Session) bool {
-		session.NextNumber += recoveryJump
+		session.NextNumber += jump
 		return true
 	})
 }

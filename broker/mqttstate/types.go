@@ -183,9 +183,6 @@ type Session struct {
 	Released     []Delivery // outbound QoS 2 messages after PUBREC, sorted
 	Pinned       []Pinned   // sorted
 	Shares       []Share    // sorted by name and filter
-
-	// Flows is set once a queue group stores the flows. NextNumber, Inbound, Released and Pinned then need LoadFlows.
-	Flows FlowLocation
 }
 
 // Connected reports whether a connection owns the session.

@@ -31,16 +31,14 @@ type Node struct {
 	churn       [churns]atomic.Uint64
 	deadLetters [queueTypes][strategies][reasons]atomic.Uint64
 
-	Blocked atomic.Int64  // connections blocked by a resource alarm
-	Crowded atomic.Uint64 // connections rejected by the per-address handshake limit
-	Waits   [WaitCauses]Waits
-
-	memoryWaits Waits
-	Exchanges   Exchanges
-	VHosts      VHosts
-	Filters     Filters
-	Releases    Releases
-	Unsent      Unsent
+	Blocked   atomic.Int64  // connections blocked by a resource alarm
+	Crowded   atomic.Uint64 // connections rejected by the per-address handshake limit
+	Waits     [WaitCauses]Waits
+	Exchanges Exchanges
+	VHosts    VHosts
+	Filters   Filters
+	Releases  Releases
+	Unsent    Unsent
 
 	DroppedAnnotations atomic.Uint64 // modified outcomes whose annotations did not fit in the queue
 }

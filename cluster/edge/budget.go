@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/confirm"
@@ -17,7 +16,6 @@ type budget struct {
 	used    int
 	limit   int
 	waiters []*waiter
-	scarce  atomic.Bool // the node's memory budget had no room for the latest batch
 }
 
 // waiter is a publish that waits for budget.
@@ -30,9 +28,7 @@ type waiter struct {
 }
 
 // fits reports whether n more bytes can be admitted. The caller holds mu.
-func (b *budget) fits(n int) bool {
-	return b.used == 0 || (b.used+n <= b.limit && (b.used+n <= scarceBytes || !b.scarce.Load()))
-}
+func (b *budget) fits(n int) bool { return b.used == 0 || b.used+n <= b.limit }
 
 // take acquires n bytes if that is possible without waiting. The caller holds mu.
 func (b *budget) take(n int) bool {

@@ -50,8 +50,13 @@ func (e *Edge) step(ctx context.Context, t Target, r leader.TxRequest) (queue.Tx
 // stepAt sends a step to one node. There is no timeout, because a large transaction or a slow disk can take a long time. The
 // call is instead canceled when another node becomes leader, since a silently failed node never responds.
 func (e *Edge) stepAt(ctx context.Context, t Target, node string, r leader.TxRequest) (queue.TxResult, error) {
-	ctx, cancel := e.whileLeader(ctx, t, node)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	defer repeat(ctx, followEvery, func() {
+		if now, err := e.leaderOf(ctx, t); errors.Is(err, errHomeGone) || (err == nil && now != node) {
+			cancel()
+		}
+	})()
 	if node == e.cfg.Self.Node {
 		engine, _, ok := e.cfg.Local.Engine(t.Group)
 		if !ok {
@@ -70,17 +75,6 @@ func (e *Edge) sendStep(ctx context.Context, node string, r *pb.TransactionStepR
 		return nil, err
 	}
 	return pb.NewTransactionsClient(conn).Step(ctx, r)
-}
-
-// whileLeader returns a context that is canceled when the given node no longer serves t.
-func (e *Edge) whileLeader(ctx context.Context, t Target, node string) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(ctx)
-	stop := repeat(ctx, followEvery, func() {
-		if now, err := e.leaderOf(ctx, t); errors.Is(err, errHomeGone) || (err == nil && now != node) {
-			cancel()
-		}
-	})
-	return ctx, func() { stop(); cancel() }
 }
 
 // repeat calls f periodically until ctx is done. Until the first call, it uses only a timer, which stop() releases.
@@ -173,8 +167,6 @@ func (s *txServer) Step(ctx context.Context, r *pb.TransactionStepRequest) (*pb.
 		engine.KeepPrepared(c.ID)
 		return &pb.TransactionStepReply{}, nil
 	}
-	s.edge.publishing.charge(len(r.Messages))
-	defer s.edge.publishing.release(reservation{bytes: len(r.Messages)})
 	result, err := engine.Transact(ctx, leader.TxRequest{Command: c, Messages: r.Messages, From: caller})
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())

@@ -3,7 +3,6 @@ package group
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,35 +22,6 @@ func (h *Host) Yield(yes bool) {
 	h.ineligible = yes
 	for _, g := range h.groups {
 		g.transport.Yield(yes || (g.repairer != nil && g.repairer.ineligible))
-	}
-}
-
-// avoids reports whether a node should lead only if no other replica can.
-func (h *Host) avoids(serverID string) bool { return h.cfg.Slow(serverID) || h.cfg.Flapping(serverID) }
-
-// healthyFollowers returns the other voters that are responsive, and neither slow nor flapping.
-func (g *Group) healthyFollowers() []string {
-	return slices.DeleteFunc(g.Status().Replicas, func(id string) bool {
-		return id == g.host.cfg.Self || g.host.avoids(id) || !g.responsive(id)
-	})
-}
-
-// TransferToHealthy makes one attempt to move the leadership of each group to a follower that is neither slow nor flapping.
-func (h *Host) TransferToHealthy(ctx context.Context) {
-	var transferring sync.WaitGroup
-	defer transferring.Wait()
-	for i, g := range slices.DeleteFunc(h.Groups(), func(g *Group) bool { return g.raft.State() != raft.Leader }) {
-		followers := g.healthyFollowers()
-		if len(followers) == 0 {
-			continue
-		}
-		slices.Sort(followers)
-		first := i % len(followers) // spreads the groups over the followers
-		transferring.Go(func() {
-			if err := g.transfer(ctx, slices.Concat(followers[first:], followers[:first])...); err != nil {
-				g.logger.Debug("leadership transfer failed", "error", err)
-			}
-		})
 	}
 }
 

@@ -34,36 +34,29 @@ const (
 func (g *Group) rebalance(ctx context.Context) {
 	timer := time.NewTimer(settleTime)
 	defer timer.Stop()
-	var blocked string // the target of a transfer that waits for another group's transfer
 	for {
-		var target string
+		var requested string
 		select {
 		case <-ctx.Done():
 			return
 		case <-g.host.ctx.Done():
 			return // the host transfers all leadership as it stops
 		case <-timer.C:
-			if preferred := g.host.cfg.Preferred(g.id); !g.host.avoids(preferred) {
-				target = preferred
-			}
-			target = cmp.Or(blocked, target)
-		case requested := <-g.transferRequests: // an operator's request overrides the backoff of a flapping node
-			target = cmp.Or(requested, g.host.cfg.Preferred(g.id))
+		case requested = <-g.transferRequests:
 		}
 		timer.Reset(tick.Until(rebalanceInterval))
-		blocked = ""
-		if target == "" || target == g.host.cfg.Self || !g.isVoter(target) || !g.follows(target) {
+		preferred := cmp.Or(requested, g.host.cfg.Preferred(g.id))
+		if preferred == "" || preferred == g.host.cfg.Self || !g.isVoter(preferred) || !g.follows(preferred) {
 			continue
 		}
 		if !g.host.moving.TryLock() {
-			blocked = target
 			timer.Reset(movingPause)
 			continue
 		}
-		err := g.transfer(ctx, g.transferCandidates(target)...)
+		err := g.transfer(ctx, g.transferCandidates(preferred)...)
 		g.host.moving.Unlock()
 		if err != nil && ctx.Err() == nil {
-			g.logger.Debug("leadership transfer to the preferred node failed", "to", target, "error", err)
+			g.logger.Debug("leadership transfer to the preferred node failed", "to", preferred, "error", err)
 		}
 	}
 }
@@ -98,7 +91,7 @@ func (g *Group) transferCandidates(preferred string) []string {
 	if g.transfers.mayTry(term, preferred) || g.transfers.refused(term, preferred) {
 		return []string{preferred}
 	}
-	return slices.DeleteFunc(g.Status().Replicas, func(id string) bool { return !g.follows(id) || g.host.avoids(id) })
+	return slices.DeleteFunc(g.Status().Replicas, func(id string) bool { return !g.follows(id) })
 }
 
 // follows reports whether a follower is responsive and caught up.

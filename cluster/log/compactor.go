@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/cluster/internal/wait"
@@ -18,7 +17,6 @@ const (
 	compactDelay    = 500 * time.Millisecond
 	compactRecheck  = 10 * time.Second
 	livenessShare   = 50              // the compactor spends about 1/50 of its time computing liveness
-	hurriedShare    = 5               // replaces livenessShare when the writer fills a segment during the pause
 	compactMaxPause = 2 * time.Second // overrides livenessShare: space must be freed as fast as it is used
 
 	// A segment is compacted when its live fraction is below mostlyDead. Compaction is postponed while the live data is still
@@ -48,9 +46,6 @@ type compactor struct {
 // wakeCompactor signals that there may be something to compact.
 func (l *Log) wakeCompactor() { wait.Signal(l.compactWake) }
 
-// hurryCompactor ends the compactor's pause. With fixed pauses, the amount of dead data would grow with the write rate.
-func (l *Log) hurryCompactor() { wait.Signal(l.rotated) }
-
 // run compacts segments until ctx is canceled. Any error is fatal.
 func (r *compactor) run(ctx context.Context) error {
 	defer func() {
@@ -62,7 +57,6 @@ func (r *compactor) run(ctx context.Context) error {
 		return err
 	}
 	var again <-chan time.Time
-	var pauseEnd time.Time
 	for {
 		select {
 		case <-ctx.Done():
@@ -72,18 +66,15 @@ func (r *compactor) run(ctx context.Context) error {
 		case <-again:
 			again = nil
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, compactDelay) {
 			return nil
-		case <-time.After(max(0, time.Until(pauseEnd)) + compactDelay):
-		case <-r.l.rotated:
 		}
 		select {
 		case <-r.l.compactWake: // the coming pass covers this change
 			again = time.After(compactRecheck)
 		default:
 		}
-		r.pace = pace{ctx: ctx, rate: r.l.cfg.ReclaimBytes, appended: &r.l.stats.bytes, credited: r.l.stats.bytes.Load()}
+		r.pace = pace{ctx: ctx, rate: r.l.cfg.ReclaimBytes}
 		began := time.Now()
 		livenessTime, err := r.pass(ctx)
 		if err != nil && ctx.Err() == nil {
@@ -99,8 +90,7 @@ func (r *compactor) run(ctx context.Context) error {
 		case again == nil && len(r.l.used) > 0:
 			again = time.After(compactRecheck)
 		}
-		pauseEnd = began.Add(min(compactMaxPause, livenessTime*livenessShare))
-		if !wait.Sleep(ctx, min(compactMaxPause, livenessTime*hurriedShare)-time.Since(began)) {
+		if !wait.Sleep(ctx, min(compactMaxPause, livenessTime*livenessShare)-time.Since(began)) {
 			return nil
 		}
 	}
@@ -111,18 +101,10 @@ type pace struct {
 	ctx   context.Context
 	rate  int64 // bytes per second
 	bytes int64
-
-	// If appended is set, each byte that the writer appends allows one more byte, so that compaction keeps up.
-	appended *atomic.Uint64
-	credited uint64 // the value of appended that is already deducted from bytes
 }
 
 func (p *pace) add(bytes int64) {
 	p.bytes += bytes
-	if p.appended != nil {
-		total := p.appended.Load()
-		p.bytes, p.credited = p.bytes-int64(total-p.credited), total
-	}
 	if p.rate > 0 && p.bytes >= 1<<20 {
 		wait.Sleep(p.ctx, time.Duration(float64(p.bytes)/float64(p.rate)*float64(time.Second)))
 		p.bytes = 0

@@ -24,7 +24,7 @@ type Config struct {
 	ReadAheadBytes int           // read size for sequential readers; default 1 MiB
 	OpenFiles      int           // sealed segments kept open for reading; default 128
 	StallTimeout   time.Duration // Run fails if a write or sync takes longer; default 60 s
-	ReclaimBytes   int64         // approximate bytes per second that compaction reads and writes, beyond the rate of appends; 64 MiB
+	ReclaimBytes   int64         // approximate bytes per second that compaction reads and writes; 64 MiB
 	ScrubBytes     int64         // approximate bytes per second that the scrubber reads; 4 MiB; negative: off
 	Logger         *slog.Logger
 
@@ -128,7 +128,6 @@ type Log struct {
 	sealing     chan *segment // to the preallocator: finished segments to seal
 	used        chan used     // to the preallocator: files of removed segments
 	compactWake chan struct{} // signals that there may be something to compact
-	rotated     chan struct{} // signals to the compactor that the writer has started a new segment
 	running     atomic.Bool
 	warned      atomic.Int64 // time of the last warning about file descriptors
 
@@ -162,7 +161,6 @@ func Open(fs FS, dir string, cfg Config) (*Log, error) {
 		sealing:     make(chan *segment, sealingMax),
 		used:        make(chan used, usedMax),
 		compactWake: make(chan struct{}, 1),
-		rotated:     make(chan struct{}, 1),
 	}
 	began := time.Now()
 	if err := l.recover(); err != nil {

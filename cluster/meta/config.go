@@ -82,7 +82,6 @@ type Config struct {
 
 	Limits     topology.Limits  // limits for definitions created through this node; the same on all nodes
 	MQTTLimits mqttstate.Limits // for the MQTT commands of this node; the same on all nodes
-	Guard      Guard            // may be nil
 
 	GroupsPerNode int // queue groups of the default size per node; default 4
 	Replicas      int // replicas per queue group; default 3
@@ -107,9 +106,6 @@ type Config struct {
 
 	// ClockReady is closed once Clock can be trusted. No MQTT state expires before then. Nil means always trusted.
 	ClockReady <-chan struct{}
-
-	// Slow, if set, reports whether a node, which may be this one, is much slower than its peers.
-	Slow func(serverID string) bool
 }
 
 // Validate reports the first missing or invalid field.

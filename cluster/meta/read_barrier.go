@@ -20,9 +20,8 @@ const barrierEvery = 5 * time.Millisecond
 // barriers implements read barriers, which make reads linearizable. Callers that arrive while a barrier is in
 // flight share the next one.
 type barriers struct {
-	wake      chan struct{}
-	index     uint64    // commit index in the leader's latest response; owned by run
-	changedAt time.Time // when index last changed; owned by run
+	wake  chan struct{}
+	index uint64 // commit index in the leader's latest response; owned by run
 
 	mu   sync.Mutex
 	next *barrier // not started yet; nil if no caller is waiting
@@ -92,10 +91,6 @@ func (m *Meta) catchUp(ctx context.Context) error {
 	var err error
 	for ctx.Err() == nil {
 		holder, sent := m.leaseHolder(), time.Now()
-		declined := m.declinesLease()
-		if declined {
-			holder = ""
-		}
 		var index uint64
 		if index, err = m.requestReadIndex(ctx, holder); err != nil {
 			wait.Sleep(ctx, retryPause)
@@ -103,18 +98,13 @@ func (m *Meta) catchUp(ctx context.Context) error {
 			continue
 		}
 		m.lease.leaderResponded()
-		if index != m.barriers.index {
-			m.barriers.index, m.barriers.changedAt = index, time.Now()
-		}
+		m.barriers.index = index
 		if m.fsm.progress.await(ctx, index) < index {
 			break
 		}
 		if holder != "" && m.registered() {
 			m.lease.extend(sent)
-		} else if declined && m.registered() {
-			m.lease.coverUntil(sent) // a barrier without a lease still covers the requests that arrived before it
 		}
-		m.lease.declined.Store(declined)
 		return nil
 	}
 	switch {

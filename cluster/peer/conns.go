@@ -63,8 +63,7 @@ type Conns struct {
 	cfg       ConnsConfig
 	notices   *notices
 	fence     fence
-	admission atomic.Pointer[admission]     // shared with this node's server; nil before serve
-	delays    atomic.Pointer[pb.RaftDelays] // set by ReportDelays
+	admission atomic.Pointer[admission] // shared with this node's server; nil before serve
 
 	mu     sync.Mutex
 	peers  map[string]*conn

@@ -133,7 +133,7 @@ type Config struct {
 	// The node gives up its leaderships much sooner, after 1 s.
 	StallTimeout time.Duration
 
-	// CacheBytes is the size of the log's memory cache. Default: 1/16 of the node's memory, up to 48 MiB.
+	// CacheBytes is the size of the log's memory cache. Default: 48 MiB.
 	CacheBytes int64
 
 	// UnconfirmedBytes limits the bytes in flight from this node to the leader of one queue group. Publishers wait at
@@ -143,7 +143,7 @@ type Config struct {
 	// UnfinishedBytes limits the partial messages and open transactions of one connection. A client that exceeds it is
 	// disconnected. The default depends on the node's memory.
 	UnfinishedBytes uint64
-	// UnfinishedTotal is the limit for all connections together, at which publishers wait. Default: a quarter of the node's memory.
+	// UnfinishedTotal is the same limit for all connections together. Default: a quarter of the node's memory.
 	UnfinishedTotal uint64
 
 	// DeliveryWindow limits the bytes delivered to a consumer but not yet written to its socket. Default: 1 MiB.

@@ -52,8 +52,7 @@ func runVolume(ctx context.Context, r *run, name string, v workload.Volume, queu
 			return v.Messages - left
 		}, v.Messages)
 		final := history.Event{Type: history.Checkpoint, Since: rec.Now(), Final: true}
-		// A later leader change could repeat a delivery, so return the leadership to the killed nodes now, despite their backoff.
-		stalled = errors.Join(stalled, w.Nodes[0].Rebalance(ctx), limited(ctx, stallLimit, w.AwaitHome))
+		stalled = errors.Join(stalled, limited(ctx, stallLimit, w.AwaitHome)) // a leader change could repeat a delivery
 		clients.Drain()
 		for len(rec.Overdue(final)) > 0 && rec.Now() < final.Since+drainLimit && ctx.Err() == nil {
 			time.Sleep(time.Second)

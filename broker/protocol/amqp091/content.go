@@ -3,7 +3,6 @@ package amqp091
 import (
 	"context"
 
-	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/wire"
 )
 
@@ -13,9 +12,8 @@ type content struct {
 	publish  wire.BasicPublish
 	header   wire.ContentHeader // borrowed from raw
 	raw      []byte
-	body     []byte       // the body received so far, if it spans several frames
-	capacity int          // bytes reserved for body
-	reserved core.Partial // the memory of raw and body
+	body     []byte // the body received so far, if it spans several frames
+	reserved uint64 // bytes of raw and body that count against AssemblyBytes
 }
 
 type contentState uint8
@@ -27,6 +25,7 @@ const (
 )
 
 const (
+	bodyFirst  = 256 << 10 // capacity for a body's first frames, whatever size was announced
 	bodyKept   = 256 << 10 // largest body buffer that a connection keeps for reuse
 	headerKept = 4 << 10   // largest header buffer that a channel keeps for reuse
 )
@@ -77,7 +76,9 @@ func (ch *channel) header(ctx context.Context, payload []byte) error {
 		return ch.complete(ctx, nil)
 	}
 	c.state = contentBody
-	if err := ch.c.client.ReservePartial(&c.reserved, len(c.raw), len(c.raw)); err != nil {
+	c.reserved = uint64(len(payload))
+	if err := ch.c.client.Reserve(c.reserved); err != nil {
+		c.reserved = 0
 		return causedBy(basicPublish, err)
 	}
 	return nil
@@ -96,41 +97,32 @@ func (ch *channel) body(ctx context.Context, part []byte) error {
 	case size == missing && len(c.body) == 0:
 		return ch.complete(ctx, part)
 	}
-	if err := ch.reserveBody(ctx, len(c.body)+len(part)); err != nil {
+	if err := ch.keep(part); err != nil {
 		return causedBy(basicPublish, err)
 	}
-	if c.state != contentBody {
-		return nil // the channel was closed during the wait for memory
-	}
-	ch.keep(part)
 	if uint64(len(c.body)) < c.header.BodySize {
 		return nil
 	}
 	return ch.complete(ctx, c.body)
 }
 
-// reserveBody waits until the node has memory for at least the first size bytes of the body.
-func (ch *channel) reserveBody(ctx context.Context, size int) error {
-	c, client := &ch.content, ch.c.client
-	if size > c.capacity {
-		c.capacity = client.PartialCapacity(size, int(c.header.BodySize))
-	}
-	if err := client.ReservePartial(&c.reserved, len(c.raw)+size, len(c.raw)+c.capacity); err != nil {
+// keep appends part to the body. The buffer grows with the bytes received, regardless of the announced size.
+func (ch *channel) keep(part []byte) error {
+	c := &ch.content
+	if err := ch.c.client.Reserve(uint64(len(part))); err != nil {
 		return err
 	}
-	return client.AwaitMemory(ctx)
-}
-
-// keep appends part to the body.
-func (ch *channel) keep(part []byte) {
-	c := &ch.content
+	c.reserved += uint64(len(part))
 	if c.body == nil {
 		c.body, ch.c.spareBody = ch.c.spareBody[:0], nil
 	}
-	if len(c.body)+len(part) > cap(c.body) {
-		c.body = append(make([]byte, 0, c.capacity), c.body...)
+	if need := len(c.body) + len(part); need > cap(c.body) {
+		grown := make([]byte, len(c.body), max(need, min(int(c.header.BodySize), max(2*cap(c.body), bodyFirst))))
+		copy(grown, c.body)
+		c.body = grown
 	}
 	c.body = append(c.body, part...)
+	return nil
 }
 
 // complete publishes the message and prepares for the next one.
@@ -139,8 +131,8 @@ func (ch *channel) complete(ctx context.Context, body []byte) error {
 	c.state = contentNone
 	err := ch.publish(ctx, body)
 	ch.c.publication.Message.Body = nil
-	ch.c.client.ReleasePartial(&c.reserved)
-	c.capacity = 0
+	ch.c.client.Unreserve(c.reserved)
+	c.reserved = 0
 	if cap(c.body) <= bodyKept && cap(c.body) > cap(ch.c.spareBody) {
 		ch.c.spareBody = c.body
 	}

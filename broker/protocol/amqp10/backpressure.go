@@ -54,9 +54,7 @@ func (b *nodeBacklog) exceeds(limit uint64) (relief <-chan struct{}, exceeded bo
 // hold keeps a delivery until resume publishes it.
 func (p *publisher) hold(d *incoming) {
 	kept := *d
-	if !d.owned {
-		kept.payload, kept.tag = bytes.Clone(d.payload), bytes.Clone(d.tag)
-	}
+	kept.payload, kept.tag = bytes.Clone(d.payload), bytes.Clone(d.tag)
 	p.held = append(p.held, kept)
 	if len(p.held) == 1 {
 		p.link.setPaused(true)
@@ -146,7 +144,6 @@ func (p *publisher) close(context.Context, ending) {
 // addHeld counts held bytes, and stops or resumes the renewal of the session windows.
 func (c *conn) addHeld(bytes int64) {
 	c.backlog.bytes += bytes
-	c.client.AddBlocked(bytes)
 	c.server.held.add(bytes, c.limits.AssemblyTotal)
 	congested := uint64(c.backlog.bytes) > c.limits.AssemblyBytes/8
 	if c.congested.Swap(congested) && !congested {

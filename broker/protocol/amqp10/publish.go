@@ -39,12 +39,6 @@ type publishScratch struct {
 	names       wire.Interner
 }
 
-// dropPayload removes the references to the last message, which may be in a large buffer.
-func (s *publishScratch) dropPayload() {
-	s.publication.Message.Body, s.publication.View = nil, message.View{}
-	s.message.To, s.message.Subject = nil, nil
-}
-
 func newPublisher(l *link, to address) *publisher { return &publisher{link: l, to: to} }
 
 // openPublisher accepts any link on which the client sends, so it must be the last opener.
@@ -108,7 +102,7 @@ func (p *publisher) attempt(ctx context.Context, d *incoming) error {
 		c.scratch = new(publishScratch)
 	}
 	pub := &c.scratch.publication
-	defer c.scratch.dropPayload()
+	defer func() { pub.Message.Body = nil }() // it may point into a large buffer
 	if err := p.prepare(ctx, d, c.scratch); err != nil {
 		return p.reject(d, err)
 	}

@@ -29,8 +29,7 @@ type acks struct {
 
 	unreleased map[uint16]exchange // by packet ID
 	nextNumber uint64
-	unstaged   uint64 // exchanges with a lower number are not in the connection's batches
-	staleBelow uint64 // exchanges with a lower number date from before a forced recovery
+	unstaged   uint64 // exchanges with a lower number are not in the connection's batch
 }
 
 type pendingAck struct {
@@ -56,11 +55,11 @@ type receipt struct {
 }
 
 // restore loads the unfinished QoS 2 exchanges from a session record.
-func (a *acks) restore(record *mqttstate.Session, staleBelow uint64) {
+func (a *acks) restore(record *mqttstate.Session) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.nextNumber = max(a.nextNumber, record.NextNumber)
-	a.unstaged, a.staleBelow = a.nextNumber, staleBelow
+	a.unstaged = a.nextNumber
 	for _, in := range record.Inbound {
 		a.setExchange(in.PacketID, exchange{number: in.Number})
 	}
@@ -80,8 +79,8 @@ func (a *acks) expect(qos uint8, id uint16, dup bool) (r receipt, err error) {
 	ack := pendingAck{kind: packet.PUBACK, id: id}
 	if qos == 2 {
 		e, known := a.unreleased[id]
-		// A restore or a forced recovery can bring back a finished exchange, whose ID the client now uses for a new message.
-		if !dup && !e.current && (mqttstate.IsRestored(e.number) || e.number < a.staleBelow) {
+		// The client may have finished this exchange after the backup was taken, and be reusing the ID for a new message.
+		if !dup && !e.current && mqttstate.IsRestored(e.number) {
 			known = false
 		}
 		if !known {
@@ -139,19 +138,11 @@ func (a *acks) isStaged(id uint16) bool {
 	return known && e.number >= a.unstaged
 }
 
-// peekNumber returns the number that the next new exchange will get.
-func (a *acks) peekNumber() uint64 {
+// unstage notes that the batch is being published. It returns the lowest number that the client may still resend.
+func (a *acks) unstage() (floor uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.nextNumber
-}
-
-// unstage notes that the messages with a number below next are being published. It returns the lowest number that the client
-// may still resend.
-func (a *acks) unstage(next uint64) (floor uint64) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.unstaged, floor = next, next
+	a.unstaged, floor = a.nextNumber, a.nextNumber
 	for _, e := range a.unreleased {
 		floor = min(floor, e.number)
 	}
@@ -199,7 +190,8 @@ func (a *acks) fail(tag uint64, err error) {
 		return
 	}
 	// The client reuses the packet ID after a negative PUBREC, so remove the ID from the session record first.
-	c.flows.submit(mqttstate.Update{Forget: []uint16{ack.id}}, func(err error) {
+	forget := mqttstate.Update{Key: c.key, Generation: c.session.generation, Forget: []uint16{ack.id}}
+	c.server.cluster.Store.Submit(forget, func(_ mqttstate.Result, err error) {
 		if err != nil {
 			c.stop(err)
 			return

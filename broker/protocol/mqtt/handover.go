@@ -17,7 +17,7 @@ import (
 // A QoS 2 exchange must stay with one session, but a shared queue gives a message to another member when a node fails.
 // A durable member therefore moves each QoS 2 message to its own queue, in a handover:
 //
-//  1. It claims the message (claims.go). The first claim wins, and comes with a stamp.
+//  1. It claims the message in the meta group. The first claim wins, and comes with a stamp.
 //  2. It publishes the message to the winner's queue with that stamp, so the queue stores it once.
 //  3. It acknowledges the message in the shared queue, and removes the claim when that is committed.
 //
@@ -40,7 +40,6 @@ type transfer struct {
 	message  convert.Message
 	keep     bool // this session wants it in its own queue
 	claim    mqttstate.Handover
-	inGroup  bool          // the claim is in the shared queue's group, and not in the meta group
 	outcome  leader.Answer // 0: send it directly
 }
 
@@ -125,6 +124,29 @@ func (s *source) handOver(ctx context.Context, share *subscription, transfers []
 		t.outcome = leader.Ack
 	}
 	return nil
+}
+
+func (s *source) claim(ctx context.Context, share *subscription, transfers []*transfer) error {
+	c := s.box.conn
+	outcomes := make(chan error, len(transfers))
+	for _, t := range transfers {
+		claim := mqttstate.Claim{Key: c.key, Generation: c.session.generation, Name: share.share, Filter: share.filter, Delivery: s.claimKey(t)}
+		c.server.cluster.Store.Submit(claim, func(r mqttstate.Result, err error) {
+			t.claim = r.Handover
+			outcomes <- err
+		})
+	}
+	return awaitAll(ctx, outcomes, len(transfers))
+}
+
+func (s *source) claimKey(t *transfer) mqttstate.Delivery {
+	return mqttstate.Delivery{Queue: s.subscriber.Queue.ID, Seq: t.delivery.Seq}
+}
+
+// unclaim removes a claim asynchronously. Leftover claims are harmless, and the meta group limits their number.
+func (s *source) unclaim(share *subscription, t *transfer) {
+	c := s.box.conn
+	c.server.cluster.Store.Submit(mqttstate.Unclaim{VHost: c.key.VHost, Name: share.share, Filter: share.filter, Delivery: s.claimKey(t)}, nil)
 }
 
 // address prepares a message for the queue of the session that has claimed it. It returns false if that session or its

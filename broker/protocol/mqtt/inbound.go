@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/core"
@@ -43,7 +44,7 @@ func (c *conn) handlePublish(ctx context.Context, flags uint8, body []byte) erro
 	if err != nil {
 		return err
 	}
-	if p.QoS == 2 && (c.batch.hasPubrel(p.ID) || c.committing.hasPubrel(p.ID)) { // the client has not waited for PUBCOMP
+	if p.QoS == 2 && c.batch != nil && slices.Contains(c.batch.update.Forget, p.ID) { // the client has not waited for PUBCOMP
 		if err := c.commit(ctx); err != nil {
 			return err
 		}
@@ -53,7 +54,7 @@ func (c *conn) handlePublish(ctx context.Context, flags uint8, body []byte) erro
 			return err
 		}
 	}
-	if p.Retain || (p.QoS == 2 && c.session.durable) || c.batch.hasMessages() || c.committing.hasMessages() {
+	if p.Retain || (p.QoS == 2 && c.session.durable) || c.batch.hasMessages() {
 		return c.stage(ctx, &in)
 	}
 	return c.publish(ctx, &in, nil)

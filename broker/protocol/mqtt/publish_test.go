@@ -46,7 +46,7 @@ func TestAcknowledgementsFollowConfirmsInOrder(t *testing.T) {
 }
 
 func TestPublishFailureReturnsAReasonCodeOrDisconnects(t *testing.T) {
-	runWithBothStores(t, func(t *testing.T, r *rig) {
+	run(t, func(t *testing.T, r *rig) {
 		r.bindQueue("a")
 		r.Refuse(confirm.ErrRefused)
 		r.connect(v3, mc.Clean("")).send(mc.Publish(1, "a", "", 1)).expect(closed)
@@ -61,7 +61,7 @@ func TestPublishFailureReturnsAReasonCodeOrDisconnects(t *testing.T) {
 }
 
 func TestResentQoS2MessageKeepsItsStamp(t *testing.T) {
-	runWithBothStores(t, func(t *testing.T, r *rig) {
+	run(t, func(t *testing.T, r *rig) {
 		var stamps []string
 		r.OnPublish = func(_ context.Context, m *queue.Message) error {
 			if record := r.record("c"); m.Stamp.Producer != record.Producer || len(record.Inbound) == 0 {
@@ -84,7 +84,7 @@ func TestResentQoS2MessageKeepsItsStamp(t *testing.T) {
 }
 
 func TestPacketIDReusedRightAfterPubrelIsANewMessage(t *testing.T) {
-	runWithBothStores(t, func(t *testing.T, r *rig) {
+	run(t, func(t *testing.T, r *rig) {
 		r.bindQueue("t")
 		c := r.connect(v3, mc.Persistent("c"))
 		c.send(mc.Publish(1, "t", "a", 2)).expect("PUBREC #1")

@@ -148,9 +148,6 @@ func (c *conn) handleFrames(ctx context.Context, f *frame.Frame) (err error) {
 			return err
 		}
 		c.writer.AwaitRoom(ctx)
-		if err := c.client.AwaitMemory(ctx); err != nil {
-			return endReason(ctx)
-		}
 		if err := c.receipts.await(ctx, maxWaitingReceiptBytes); err != nil {
 			return endReason(ctx) // a refusal has ended ctx too
 		}

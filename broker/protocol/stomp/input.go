@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/warrenmq/warren/broker/core"
 	"github.com/warrenmq/warren/broker/listener"
 	"github.com/warrenmq/warren/broker/protocol/socket"
 )
@@ -14,26 +13,24 @@ type input struct {
 	c        *conn
 	ctx      context.Context // the current phase's context, which io.Reader cannot pass
 	socket   socket.Reader
-	reserved core.Partial // the memory of an incomplete frame
-	started  bool         // the client has sent its first bytes
+	reserved uint64 // bytes of the client's buffer limit reserved for an incomplete frame
+	started  bool   // the client has sent its first bytes
 }
 
 func (in *input) loggedIn(ctx context.Context, heartbeat time.Duration) {
 	in.ctx, in.socket.Deadline, in.socket.IdleTimeout = ctx, time.Time{}, heartbeat*5/2
-	in.c.frames.Reserve = in.reserve
-}
-
-// reserve waits until the node has memory for the frame reader's buffer.
-func (in *input) reserve(capacity int) error {
-	if err := in.c.client.ReservePartial(&in.reserved, in.c.frames.Partial(), capacity); err != nil {
-		return toProtocolError(err)
-	}
-	return in.c.client.AwaitMemory(in.ctx)
 }
 
 func (in *input) Read(p []byte) (int, error) {
+	client, partial := in.c.client, uint64(in.c.frames.Partial())
+	if partial <= in.reserved {
+		client.Unreserve(in.reserved - partial)
+	} else if err := client.Reserve(partial - in.reserved); err != nil {
+		return 0, toProtocolError(err)
+	}
+	in.reserved = partial
 	read := in.socket.Read
-	if in.c.frames.Partial() > 0 {
+	if partial > 0 {
 		read = in.socket.ReadMore
 	}
 	n, err := read(in.ctx, p)

@@ -104,7 +104,7 @@ func (d *Drainer) withdraw(ctx context.Context) {
 	d.TransferLeadership(ctx).Report(d.cfg.Logger, slog.LevelWarn)
 }
 
-// Run periodically removes clients and leaderships from a drained node, and leaderships from a node that is slow or has a disk alarm.
+// Run periodically removes clients and leaderships from a drained node, and leaderships from a node with a disk alarm.
 // Once is not enough: a handshake may complete late, the node may win an election, or a peer's disk alarm may clear.
 func (d *Drainer) Run(ctx context.Context) error {
 	for {
@@ -118,8 +118,6 @@ func (d *Drainer) Run(ctx context.Context) error {
 			d.withdraw(ctx)
 		case d.cfg.Ineligible.Is(nodestate.DiskAlarm):
 			d.transferQueueGroups(ctx)
-		case d.cfg.View.Slow(d.cfg.View.Self().Node) && !d.cfg.DiskStalled():
-			d.transferFromSlowNode(ctx)
 		}
 	}
 }

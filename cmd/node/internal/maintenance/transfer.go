@@ -3,7 +3,6 @@ package maintenance
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/cmd/node/internal/nodestate"
@@ -39,17 +38,6 @@ func (d *Drainer) TransferLeadership(ctx context.Context) Untransferred {
 		}
 	}
 	return Untransferred{}
-}
-
-// transferFromSlowNode moves this node's leadership to healthy nodes, where there are any.
-func (d *Drainer) transferFromSlowNode(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
-	defer cancel()
-	d.cfg.Host.TransferToHealthy(ctx)
-	if slices.ContainsFunc(d.cfg.View.Others(), d.cfg.View.CannotLead) {
-		return // Raft chooses the next meta leader, and a drained node could transfer the leadership straight back
-	}
-	Untransferred{meta: d.cfg.Meta.HandOver()}.Report(d.cfg.Logger, slog.LevelWarn)
 }
 
 // TransferFailureLevel returns the log level for failed leadership transfers at shutdown. Such failures are not
