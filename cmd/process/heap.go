@@ -9,6 +9,8 @@ import (
 const (
 	touchBytes = 256 << 20 // maximum amount of idle heap that releaseHeap reallocates
 	touchPiece = 32 << 10  // large enough for dedicated pages, small enough for most gaps between used pages
+	// basePadding is the most that Go skips to randomize the heap's start address. It counts as idle, but cannot be allocated.
+	basePadding = 4 << 20
 )
 
 // ReleaseMemory returns unused heap and the resident pages of mapped files to the system.
@@ -37,5 +39,5 @@ func releaseHeap() {
 func usableIdleHeap() uint64 {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	return m.HeapIdle - min(m.HeapIdle, 3*(m.HeapInuse+m.StackInuse))
+	return m.HeapIdle - min(m.HeapIdle, basePadding+3*(m.HeapInuse+m.StackInuse))
 }
